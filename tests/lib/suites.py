@@ -46,6 +46,7 @@ import part_slow
 import part_spring
 import part_swift
 import part_system
+import part_systemd
 import part_tenants
 import part_uniffi
 import part_vault
@@ -179,6 +180,10 @@ NIGHTLY = {
     "system": Suite(
         part_system.system, "system", "Linux OpenBao HAProxy Node conda",
         CLUSTER + PYTHON + JS + "examples/crudservice examples/system tests/service/identity",
+    ),
+    "systemd": Suite(
+        part_systemd.systemd, "system", "Linux x86-64 OpenBao OpenBao-2.6.1",
+        CLUSTER + CLI + "docs/command.md docs/guide/login.md docs/production.md tests/deployment/systemd",
     ),
     "kubernetes": Suite(
         part_kubernetes.kubernetes, "kubernetes", "Linux x86-64 OpenBao conda bubblewrap curl jq openssl",

@@ -1,0 +1,166 @@
+"""The unit of docs/command.md, with applications that notify systemd."""
+
+import re
+import time
+from collections.abc import Iterator
+from uuid import uuid4
+
+import pytest
+from children import ROOT
+from lab_hosts import Host, wait_for
+from lab_operator import Operator, block
+
+REDIS = 'exec redis-server --supervised systemd --bind 127.0.0.1 --save "" --dir /tmp --requirepass "$PASSWORD"'
+HAPROXY = "exec haproxy -Ws -f /etc/app.cfg"
+HAPROXY_CONFIG = """
+defaults
+  mode http
+  timeout client 5s
+frontend app
+  bind 127.0.0.1:8080
+  http-request return status 200 content-type text/plain string "$PASSWORD"
+"""
+# Prints the password that the running application has.
+SERVED = {
+    REDIS: "redis-cli --no-auth-warning -a {0} echo {0}",
+    HAPROXY: "curl -s http://127.0.0.1:8080",
+}
+# The settings that version 0.8 documented.
+OLD_UNIT = """[Service]
+ExecStart=/usr/local/bin/baokit run --watch --env-file /etc/app.env -- /usr/local/bin/app
+KillMode=mixed
+SuccessExitStatus=143
+NotifyAccess=all
+"""
+STOP_TIMEOUT = 3
+# What the manual leaves to the application. systemd's default for stopping is 90 s.
+OWN_SETTINGS = f"""[Service]
+Type=notify
+TimeoutStopSec={STOP_TIMEOUT}
+ExecReload=/bin/kill -USR2 $MAINPID
+{{}}
+[Install]
+WantedBy=multi-user.target
+"""
+
+
+class Application:
+    def __init__(self, host: Host, operator: Operator) -> None:
+        self.host, self.operator, self.script = host, operator, ""
+        self.settings = dict(line.split("=", 1) for line in operator.run("grep ^OPENBAO_ app.env").splitlines())
+        self.settings |= {"OPENBAO_CACERT": "/etc/ca.crt", "PASSWORD": "'openbao+kv2://secret/app/login#password'"}
+        self.password = self.change_secret()
+
+    def install(self, script: str, unit: str | None = None, more: str = "") -> None:
+        self.script = script
+        unit = unit or block("docs/command.md", "[Service]")
+        # The default interval is 30 s.
+        self.host.write("/etc/systemd/system/app.service", unit.replace("--watch", "--watch --interval 1s"))
+        self.host.write("/etc/systemd/system/app.service.d/own.conf", OWN_SETTINGS.format(more))
+        self.host.write("/usr/local/bin/app", f"#!/bin/sh\n{script}\n", 0o755)
+        self.host.write("/etc/app.cfg", HAPROXY_CONFIG)
+        self.host.write("/etc/ca.crt", self.operator.run("cat ca.crt"))
+        self.host.write("/etc/app.env", "".join(f"{name}={value}\n" for name, value in self.settings.items()))
+        self.host.run("systemctl daemon-reload")
+
+    def change_secret(self) -> str:
+        self.password = uuid4().hex
+        self.operator.run(f"bao kv put -mount=secret app/login password={self.password}")
+        return self.password
+
+    def wait_until_current(self) -> None:
+        (served,) = (command for script, command in SERVED.items() if self.script.endswith(script.removeprefix("exec")))
+        wait_for("the new password", lambda: self.host.attempt(served.format(self.password)).stdout.strip() == self.password)
+
+    def state(self) -> list[str]:
+        return [self.host.unit("app", name) for name in ("ActiveState", "MainPID", "NRestarts")]
+
+
+@pytest.fixture
+def app(hosts: dict[str, Host], operator: Operator) -> Iterator[Application]:
+    yield Application(hosts["app"], operator)
+    hosts["app"].run("systemctl disable --now app; systemctl reset-failed")
+
+
+@pytest.mark.parametrize(
+    ("script", "unit", "more"),
+    [
+        pytest.param(REDIS, None, "", id="Redis"),
+        pytest.param(HAPROXY, None, "", id="HAProxy"),
+        pytest.param(REDIS, OLD_UNIT, "", id="unit of 0.8"),
+        pytest.param(REDIS, None, "DynamicUser=yes", id="dynamic user"),
+        pytest.param(REDIS, None, "ProtectSystem=strict", id="no writable folder"),
+        pytest.param(REDIS.replace("exec", "exec setpriv --reuid=redis --regid=redis --clear-groups"), None, "", id="other user"),
+    ],
+)
+def test_unit_stays_up_when_a_secret_changes(app: Application, script: str, unit: str | None, more: str) -> None:
+    app.install(script, unit, more)
+    app.host.run("systemctl start app")
+    before = app.state()
+    app.change_secret()
+    app.wait_until_current()
+    time.sleep(STOP_TIMEOUT + 1)
+    assert app.state() == before
+    app.host.run("systemctl stop app")
+    assert app.host.unit("app", "Result") == "success"
+
+
+def test_reload_waits_for_a_restart(app: Application) -> None:
+    # The signal of a reload would kill the shell while it sleeps.
+    app.install(f"touch /run/starting; sleep 2; rm /run/starting; {HAPROXY}")
+    app.host.run("systemctl start app")
+    before = app.state()
+    app.change_secret()
+    app.host.run("timeout 60 sh -c 'until [ -e /run/starting ]; do sleep 0.05; done'; systemctl reload app")
+    app.wait_until_current()
+    wait_for("the reload", lambda: app.host.unit("app") != "reloading")
+    assert app.state() == before
+
+
+def test_watchdog_is_served_across_a_restart(app: Application) -> None:
+    pings = 'echo "$PASSWORD" > /run/seen; systemd-notify --ready; for _ in $(seq 600); do systemd-notify WATCHDOG=1; sleep 0.2; done'
+    app.install(pings, more="WatchdogSec=5")
+    app.host.run("systemctl start app")
+    before = app.state()
+    app.change_secret()
+    wait_for("the new password", lambda: app.host.run("cat /run/seen") == app.password)
+    time.sleep(6)
+    assert app.state() == before
+
+
+def test_rejected_login_is_not_repeated(app: Application) -> None:
+    app.settings["OPENBAO_SECRET_ID"] = str(uuid4())
+    app.install(REDIS)
+    assert app.host.attempt("systemctl start app").returncode != 0
+    assert [app.host.unit("app", name) for name in ("ActiveState", "ExecMainStatus", "NRestarts")] == ["failed", "4", "0"]
+
+
+def test_replaced_credential_needs_a_restart(app: Application) -> None:
+    page = (ROOT / "docs" / "guide" / "login.md").read_text()
+    lines = re.findall(r"`((?:LoadCredential|Environment)=[^`]+)`", page)
+    source = lines[0].partition(":")[2]
+    old = app.settings.pop("OPENBAO_SECRET_ID")
+    app.host.write(source, old, 0o600)
+    app.install(REDIS, more="\n".join(lines))
+    app.host.run("systemctl start app")
+
+    new = app.operator.run("bao write -f -field=secret_id auth/approle/role/app/secret-id")
+    app.host.write(source, new, 0o600)
+    loaded = "nsenter --mount --target=$(systemctl show --value --property=MainPID app) cat /run/credentials/app.service/secret_id"
+    assert app.host.run(loaded) == old
+    app.host.run("systemctl restart app")
+    assert app.host.run(loaded) == new
+    app.wait_until_current()
+
+
+def test_unit_starts_once_the_cluster_is_unsealed_after_a_reboot(app: Application, hosts: dict[str, Host]) -> None:
+    app.install(REDIS)
+    app.host.run("systemctl enable --now app")
+    rebooted = [hosts[name] for name in ("openbao-1", "openbao-2", "openbao-3", "app")]
+    for step in (Host.halt, Host.boot):
+        for host in rebooted:
+            step(host)
+    wait_for("a failed start", lambda: app.host.unit("app", "NRestarts") != "0")
+    app.operator.run("unseal 1; unseal 2; unseal 3; settled 3")
+    app.wait_until_current()
+    wait_for("the unit", lambda: app.host.unit("app") == "active")
