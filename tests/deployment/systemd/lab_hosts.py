@@ -115,8 +115,11 @@ class Host:
 
     def _create_disk(self) -> None:
         etc = self._folder / "disk" / "etc"
-        for folder in (etc / "systemd" / "network", self._folder / "work", self._folder / "root"):
+        ssh = self._folder / "disk" / "home" / "ada" / ".ssh"
+        for folder in (ssh, etc / "systemd" / "network", self._folder / "work", self._folder / "root"):
             folder.mkdir(parents=True)
+        # The operator's host may have another image than this one.
+        shutil.copy(Path(os.environ["LAB_IMAGE"], "root", ".ssh", "id_ed25519.pub"), ssh / "authorized_keys")
         network = f"[Match]\nName=host0\n[Network]\nAddress={ADDRESSES[self.name]}/24\nLinkLocalAddressing=no\n"
         (etc / "systemd" / "network" / "10-lab.network").write_text(network)
         (etc / "hostname").write_text(f"{self.name}\n")
