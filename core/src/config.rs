@@ -122,6 +122,17 @@ struct Values {
     is_via_secrets_api: bool,
     dpop_key: Option<DpopKey>,
     cache: Option<CacheConfig>,
+    sources: Sources,
+}
+
+/// The variables or parameters that some settings came from. It is public for the `baokit` command, and isn't part of
+/// the stable API.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+pub struct Sources {
+    pub address: Option<String>,
+    pub namespace: Option<String>,
+    pub timeout: Option<String>,
 }
 
 impl Values {
@@ -143,6 +154,7 @@ impl Values {
             is_via_secrets_api: false,
             dpop_key: None,
             cache: None,
+            sources: Sources::default(),
         }
     }
 }
@@ -301,6 +313,12 @@ impl Settings {
     #[must_use]
     pub fn tenant(&self) -> &TenantGuard {
         &self.tenant
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn sources(&self) -> &Sources {
+        &self.values.sources
     }
 
     pub(crate) fn with_tenant(&self, tenant: TenantGuard) -> Self {

@@ -9,6 +9,10 @@ path "secret/data/app/*" { capabilities = ["create", "read", "update", "patch", 
 # next write remove older versions permanently.
 path "secret/metadata/app/*" { capabilities = ["create", "read", "update", "patch", "list"] }
 
+# Search by owner, and report rotations, in more than 1,000 secrets. This rule shows the names and metadata of all
+# secrets below app/: repeat here any `deny` or list filter that you add on metadata/.
+path "secret/detailed-metadata/app/*" { capabilities = ["list"] }
+
 # List the keys of a secret.
 path "secret/subkeys/app/*" { capabilities = ["read"] }
 

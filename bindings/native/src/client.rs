@@ -251,6 +251,14 @@ impl Client {
         self.with_core(self.core().allow_redacted_text()).without_placeholder_rejection()
     }
 
+    /// Returns a clone whose searches restart the timeout for each page. It is public for the `baokit` command, and
+    /// isn't part of the stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_timeout_per_page(&self) -> Self {
+        self.with_core(self.core().with_timeout_per_page())
+    }
+
     /// Returns a clone that warns about the string `[redacted]` instead of rejecting it. It is public for Python, and
     /// isn't part of the stable API.
     #[doc(hidden)]

@@ -11,6 +11,11 @@ path "secret/metadata/*" {
   capabilities = ["create", "read", "update", "patch", "delete", "list"]
 }
 
+# Search by owner, and report rotations, in a large mount. A `deny` or list filter on metadata/ doesn't apply here.
+path "secret/detailed-metadata/*" {
+  capabilities = ["list"]
+}
+
 # The names of a secret's keys.
 path "secret/subkeys/*" {
   capabilities = ["read"]

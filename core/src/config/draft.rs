@@ -231,6 +231,7 @@ impl Draft {
         self.urls = urls.collect::<Result<_>>()?;
         self.warn_if_other_product(key);
         self.urls_key = key.to_owned();
+        self.values.sources.address = Some(key.to_owned());
         Ok(())
     }
 
@@ -293,6 +294,12 @@ impl Draft {
         self.verify_key = key.to_owned();
     }
 
+    pub fn put_namespace(&mut self, raw: &RawSetting) -> Result<()> {
+        self.values.namespace = raw.parse(super::login::parse_namespace)?;
+        self.values.sources.namespace = Some(raw.key.clone());
+        Ok(())
+    }
+
     pub fn put_timeout(&mut self, raw: &RawSetting) -> Result<()> {
         let key = &raw.key;
         let value = raw.value.as_str();
@@ -315,6 +322,7 @@ impl Draft {
     pub fn put_deadline(&mut self, key: &str, deadline: Duration) -> Result<()> {
         self.values.deadline =
             check_range(key, &DEADLINE_RANGE, deadline, "a deadline must be above 0 and at most 86400 seconds")?;
+        self.values.sources.timeout = Some(key.to_owned());
         Ok(())
     }
 

@@ -178,7 +178,7 @@ pub const SETTINGS: &[Setting] = &[
         .doc("The namespace: ASCII names separated by slashes")
         .variables(&["*_NAMESPACE"])
         .default(Words("the root namespace"))
-        .setter(|draft, raw| store(&mut draft.values.namespace, raw.parse(login::parse_namespace)?))
+        .setter(|draft, raw| draft.put_namespace(&raw))
         .getter(|settings| settings.namespace().into()),
     Setting::new("consistency", Cluster, Choice(&["leader", "session"]))
         .doc("With `leader`, a read sees the completed changes of all clients. With `session`, standbys serve reads, \

@@ -96,6 +96,15 @@ impl SecretPrefix {
     pub fn path_wire(&self) -> &str {
         self.text.get(usize::from(self.mount_end) + 1..self.path_end.into()).unwrap_or_default()
     }
+
+    /// Returns the policy path that allows detailed lists below this prefix. It is public for the `baokit` command, and
+    /// isn't part of the stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn detailed_metadata_rule(&self) -> String {
+        let slash = if self.path_wire().is_empty() { "" } else { "/" };
+        format!("{}/detailed-metadata/{}{slash}*", self.mount(), self.path())
+    }
 }
 
 impl FromStr for SecretPrefix {

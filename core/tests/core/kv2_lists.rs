@@ -303,6 +303,57 @@ fn unpaged_detailed_list_that_times_out_is_not_sent_again() {
     assert_eq!(world.seen().len(), 2);
 }
 
+/// A server with 110 small folders, which takes a second for a list, and responds to a scan with `scan`.
+fn without_scans(scan: fn() -> Reply) -> (World, baokit_core::Client<World>) {
+    let mut model = Model::new(1, CANARY_TOKEN);
+    let (world, client) = World::slow(move |seen| {
+        if seen.target.contains("scan=true") {
+            return (Duration::ZERO, scan());
+        }
+        (if seen.target.contains("list=true") { SECOND } else { Duration::ZERO }, modelled(&mut model, seen))
+    })
+    .and_client(1);
+    for folder in 0..110 {
+        world.run(client.kv2_write("secret", &format!("f{folder}/db"), &value!({}).into(), None)).unwrap();
+    }
+    world.run(client.set_owner("openbao+kv2://secret/f99/db", "Payments")).unwrap();
+    world.forget();
+    (world, client)
+}
+
+#[test]
+fn search_resumes_its_lists_if_the_scan_is_unavailable() {
+    let too_large = || json(200, format!(r#"{{"data": "{}"}}"#, "x".repeat(40 << 20)));
+    let scans: [fn() -> Reply; 4] = [permission_denied, || errors(405, "unsupported operation"), nothing, too_large];
+    for scan in scans {
+        let (world, client) = without_scans(scan);
+        let found = world.run(client.timeout(600 * SECOND).search("openbao+kv2://secret/", "pay")).unwrap();
+        assert_eq!((found.uris.len(), found.is_complete), (1, true));
+        let lists: Vec<_> = world.targets().into_iter().filter(|target| target.contains("list=true")).collect();
+        assert!(lists.iter().all(|target| target.contains("/detailed-metadata")), "{lists:?}");
+        assert_eq!(
+            lists.iter().filter(|target| target.contains("limit=1000")).count(),
+            111,
+            "no folder is listed twice"
+        );
+    }
+}
+
+#[test]
+fn only_a_timeout_per_page_outlasts_a_slow_scan_and_many_lists() {
+    for scan in [permission_denied, || Reply::Never] {
+        let (world, client) = without_scans(scan);
+        let client = client.timeout(60 * SECOND);
+        let error = world.run(client.search("openbao+kv2://secret/", "pay")).unwrap_err();
+        assert_eq!(error.code(), Code::DeadlineExceeded);
+
+        let client = client.with_timeout_per_page();
+        let found = world.run(client.search("openbao+kv2://secret/", "pay")).unwrap();
+        assert_eq!((found.uris.len(), found.is_complete), (1, true));
+        assert_eq!(world.run(client.rotation_status("openbao+kv2://secret/")).unwrap(), []);
+    }
+}
+
 #[test]
 fn search_scans_once_instead_of_listing_many_small_folders() {
     let targets = search_modelled(300, 1);

@@ -278,6 +278,7 @@ impl<H: Host> Operation<'_, H> {
     /// Sends a list request after checking that the mount is KVv2: a response from another engine or mount would look
     /// the same.
     pub(super) async fn send_list(&self, folder: &Folder, call: Call<Items>) -> Result<Items> {
+        self.begin_page();
         self.acquire_slot().await?;
         let at = folder.mount_check_address();
         let is_ambiguous = folder.is_ambiguous();
@@ -334,67 +335,99 @@ impl<H: Host> Operation<'_, H> {
 
     /// Returns all keys below a folder, unescaped. Uses one request if possible, and otherwise walks the folders.
     pub(super) async fn scan_unescaped(&self, folder: &Folder) -> Result<Scan> {
-        let WalkResult { secrets, is_complete } = match self.scan_in_one_request(folder, ListDetail::Names).await? {
-            Some(secrets) => WalkResult { secrets, is_complete: true },
-            None => self.walk(folder, ListDetail::Names, |_| false).await?,
+        let (is_complete, secrets) = match self.scan_in_one_request(folder, ListDetail::Names).await? {
+            Some(secrets) => (true, secrets),
+            None => {
+                let mut walk = Walk::new(folder, ListDetail::Names);
+                walk.run(self, |_| false).await?;
+                (walk.is_complete(), walk.secrets)
+            }
         };
         let mut keys: Vec<_> = secrets.into_iter().map(|item| item.name).collect();
         keys.sort_unstable();
         Ok(Scan { keys, is_complete })
     }
-
-    /// Lists `root` and its subfolders breadth first. If `should_stop` returns `true` after a folder, the walk ends and
-    /// is marked incomplete.
-    pub(super) async fn walk(
-        &self,
-        root: &Folder,
-        part: ListDetail,
-        should_stop: fn(WalkProgress) -> bool,
-    ) -> Result<WalkResult> {
-        let mut walk = WalkResult { secrets: Vec::new(), is_complete: true };
-        let mut pending = VecDeque::from([String::new()]);
-        let mut visited = 0;
-        let mut listed = 0;
-        while let Some(prefix) = pending.pop_front() {
-            let Some(folder) = (if prefix.is_empty() { Some(root.clone()) } else { root.subfolder(&prefix) }) else {
-                walk.is_complete = false;
-                continue;
-            };
-            let mut pages = Pages::new(folder, part, |item| item);
-            loop {
-                pages.fetch(self).await?;
-                if pages.buffered.len() == 0 {
-                    break;
-                }
-                for Item { name, metadata } in pages.buffered.by_ref() {
-                    visited += 1;
-                    if visited > MAX_SCAN_ENTRIES {
-                        return Ok(WalkResult { is_complete: false, ..walk });
-                    }
-                    let path = [prefix.as_str(), name.as_str()].concat();
-                    if path.matches('/').count() > MAX_SCAN_DEPTH {
-                        walk.is_complete = false;
-                    } else if name.ends_with('/') {
-                        pending.push_back(path);
-                    } else {
-                        walk.secrets.push(Item { name: path, metadata });
-                    }
-                }
-            }
-            walk.is_complete &= pages.is_complete;
-            listed += 1;
-            if should_stop(WalkProgress { listed, pending: pending.len(), secrets: walk.secrets.len() }) {
-                return Ok(WalkResult { is_complete: false, ..walk });
-            }
-        }
-        Ok(walk)
-    }
 }
 
-/// The secrets below a folder, named by their unescaped paths from that folder.
-pub(super) struct WalkResult {
+/// A breadth-first listing of a folder and its subfolders, which can be paused between folders.
+pub(super) struct Walk<'a> {
+    root: &'a Folder,
+    part: ListDetail,
+    /// The folders to list, as unescaped paths from the root.
+    pending: VecDeque<String>,
+    /// The number of names so far, including those of folders.
+    visited: usize,
+    listed: usize,
+    has_gaps: bool,
+    /// The secrets so far, named by their unescaped paths from the root.
     pub secrets: Vec<Item>,
-    pub is_complete: bool,
+}
+
+impl<'a> Walk<'a> {
+    pub fn new(root: &'a Folder, part: ListDetail) -> Self {
+        let pending = VecDeque::from([String::new()]);
+        Self { root, part, pending, visited: 0, listed: 0, has_gaps: false, secrets: Vec::new() }
+    }
+
+    /// Lists folders until none is left, or `should_pause` returns `true` after one.
+    pub async fn run<H: Host>(
+        &mut self,
+        operation: &Operation<'_, H>,
+        should_pause: fn(WalkProgress) -> bool,
+    ) -> Result<()> {
+        while let Some(prefix) = self.pending.pop_front() {
+            self.list(operation, &prefix).await?;
+            let progress =
+                WalkProgress { listed: self.listed, pending: self.pending.len(), secrets: self.secrets.len() };
+            if should_pause(progress) {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns `true` if the walk was paused, and would be complete if it ran on.
+    pub fn is_paused(&self) -> bool {
+        !self.has_gaps && !self.pending.is_empty()
+    }
+
+    pub fn is_complete(&self) -> bool {
+        !self.has_gaps && self.pending.is_empty()
+    }
+
+    async fn list<H: Host>(&mut self, operation: &Operation<'_, H>, prefix: &str) -> Result<()> {
+        let Some(folder) = (if prefix.is_empty() { Some(self.root.clone()) } else { self.root.subfolder(prefix) })
+        else {
+            self.has_gaps = true;
+            return Ok(());
+        };
+        let mut pages = Pages::new(folder, self.part, |item| item);
+        loop {
+            pages.fetch(operation).await?;
+            if pages.buffered.len() == 0 {
+                break;
+            }
+            for Item { name, metadata } in pages.buffered.by_ref() {
+                self.visited += 1;
+                if self.visited > MAX_SCAN_ENTRIES {
+                    self.has_gaps = true;
+                    self.pending.clear();
+                    return Ok(());
+                }
+                let path = [prefix, name.as_str()].concat();
+                if path.matches('/').count() > MAX_SCAN_DEPTH {
+                    self.has_gaps = true;
+                } else if name.ends_with('/') {
+                    self.pending.push_back(path);
+                } else {
+                    self.secrets.push(Item { name: path, metadata });
+                }
+            }
+        }
+        self.has_gaps |= !pages.is_complete;
+        self.listed += 1;
+        Ok(())
+    }
 }
 
 /// How many folders a walk has listed and queued, and how many secrets it has found.

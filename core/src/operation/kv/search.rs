@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use super::backend::{DirectBackend, on_backend};
-use super::list::{WalkProgress, none_if_unavailable};
+use super::list::{Walk, WalkProgress, none_if_unavailable};
 use super::manage::OWNER_KEY;
 use super::{Client, Operation};
 use crate::call::kv2::list::{Folder, Items, ListDetail};
@@ -19,7 +19,7 @@ pub(super) const MAX_METADATA_READS: usize = 1000;
 /// How many folders a search lists before it may decide that a single scan would be cheaper.
 const SAMPLE_FOLDERS: usize = 20;
 
-/// A search stops listing folders and sends a single scan if it has found more than `MANY_FOLDERS_THRESHOLD` folders,
+/// A search pauses its lists and sends a single scan if it has found more than `MANY_FOLDERS_THRESHOLD` folders,
 /// and the listed ones average fewer than `SMALL_FOLDER_THRESHOLD` secrets.
 const MANY_FOLDERS_THRESHOLD: usize = 100;
 const SMALL_FOLDER_THRESHOLD: usize = 20;
@@ -52,9 +52,9 @@ impl<H: Host> Client<H> {
     /// contains `text`, ignoring case. An empty string matches every secret.
     ///
     /// Endpoints: `LIST mount/detailed-metadata/folder`, page by page. If that is denied, or there are many small
-    /// folders, one `SCAN mount/detailed-metadata/folder`. If that is denied too, the keys are listed as in
-    /// `Kv2::scan`, and `GET mount/metadata/path` fetches the owners of up to 1000 secrets whose path doesn't
-    /// match.
+    /// folders, one `SCAN mount/detailed-metadata/folder`. If only that is unavailable, the lists continue. Without
+    /// either, the keys are listed as in `Kv2::scan`, and `GET mount/metadata/path` fetches the owners of up to 1000
+    /// secrets whose path doesn't match.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -97,11 +97,24 @@ impl<H: Host> Operation<'_, H> {
     ///
     /// Tries paged lists first: OpenBao can't page a scan, and a detailed scan of a large folder takes minutes.
     pub(super) async fn secrets_with_metadata(&self, folder: &Folder) -> Result<Items> {
-        match none_if_unavailable(self.walk(folder, ListDetail::Detailed, has_many_small_folders).await)? {
-            // Don't trust an empty result: a server without detailed lists also returns nothing.
-            Some(walk) if walk.is_complete && !walk.secrets.is_empty() => Ok(Some(walk.secrets)),
-            _ => self.scan_in_one_request(folder, ListDetail::Detailed).await,
+        // Don't trust an empty result: a server without detailed lists also returns nothing.
+        let has_all = |walk: &Walk<'_>| walk.is_complete() && !walk.secrets.is_empty();
+        let mut walk = Walk::new(folder, ListDetail::Detailed);
+        let can_list = none_if_unavailable(walk.run(self, has_many_small_folders).await)?.is_some();
+        if can_list && has_all(&walk) {
+            return Ok(Some(walk.secrets));
         }
+        let scanned = self.scan_in_one_request(folder, ListDetail::Detailed).await;
+        let has_no_result = match &scanned {
+            Ok(found) => found.is_none(),
+            // With a single deadline, no time is left for the lists.
+            Err(error) => error.code() == Code::DeadlineExceeded && self.client.has_timeout_per_page,
+        };
+        if !(has_no_result && can_list && walk.is_paused()) {
+            return scanned;
+        }
+        let has_finished = none_if_unavailable(walk.run(self, |_| false).await)?.is_some();
+        Ok((has_finished && has_all(&walk)).then_some(walk.secrets))
     }
 
     async fn search(&self, provider: Provider, folder: &Folder, text: &str) -> Result<Search> {
@@ -130,6 +143,7 @@ impl<H: Host> Operation<'_, H> {
                 continue;
             };
             reads += 1;
+            self.begin_page();
             // Use `run` instead of the usual read, which records the last version seen of each secret. That table is
             // bounded, and a large search would evict the secrets that the application really uses.
             match self.run(metadata::read(SecretLocation::new(&mount, &path))).await {
