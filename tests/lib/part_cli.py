@@ -17,6 +17,12 @@ def cli(part: Part) -> None:
     built.test(part, "baokit-cli".__eq__, "--test-threads=6", scope=built.CLIENT_SCOPE)
 
 
+def cli_large(part: Part) -> None:
+    """`baokit search` and `baokit rotations` on 50,000 secrets, with their requests, time and memory"""
+    test = ["many_secrets::search_by_owner", "--nocapture"]
+    built.test(part, "baokit-cli".__eq__, *test, scope=built.CLIENT_SCOPE, env={"BAOKIT_TEST_SECRETS": "50000"})
+
+
 def cli_tools(part: Part) -> None:
     """the command beside other software: HAProxy, a JVM, OpenSSL, Node's dotenv and systemd"""
     tools.system_package("javac", "default-jdk-headless")

@@ -101,7 +101,7 @@ USUAL = {
     "rust": Suite(part_rust.rust, "rust", "", EVERY_LANGUAGE + "docs tests/docs tests/telemetry examples/quickstart", LIGHT),
     "quickstart": Suite(part_rust.quickstart, "rust", "OpenBao", RUST + "examples/quickstart", IDLE),
     "flow": Suite(part_flow.flow, "rust", "OpenBao", PYTHON, IDLE),
-    "cli": Suite(part_cli.cli, "rust", "Linux OpenBao", CLI + "examples/cli tests/vectors docs", IDLE),
+    "cli": Suite(part_cli.cli, "rust", "Linux OpenBao", CLI + "examples/cli examples/deploy/policy.hcl tests/vectors docs", IDLE),
     "simulation-short": Suite(part_rust.simulation_short, "rust", "", CORE + "tests/simulation", IDLE),
 }
 MORE = {
@@ -241,6 +241,7 @@ NIGHTLY = {
     "sizes-limit": Suite(part_sizes.sizes_limit, "apps", "Linux Maven Node", EVERY_LANGUAGE),
     "bench": Suite(part_rust.bench, "benchmarks", "", CORE + "tests/bench"),
     "peers": Suite(part_rust.peers, "benchmarks", "OpenBao HAProxy Maven Node conda", EVERY_LANGUAGE + "tests/bench"),
+    "cli-large": Suite(part_cli.cli_large, "benchmarks", "Linux OpenBao", CLI + "examples/deploy/policy.hcl"),
     "cli-times": Suite(part_cli.times, "benchmarks", "OpenBao", CLI + "tests/bench"),
 }
 # release.yml names these itself.

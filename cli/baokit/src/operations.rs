@@ -132,6 +132,7 @@ pub async fn execute(mut command: Command, options: &Options, environment: &Envi
     uris.iter().try_for_each(|uri| uri::require_stored(uri))?;
     let connection = options.connect(environment, &uris).await?;
     let client = &connection.client;
+    let target = folder::Target { settings: client.settings(), environment };
     match &command.resolve(client)? {
         Command::Read(arguments) => read::execute(client, arguments).await,
         Command::Write(arguments) => write::write(client, arguments).await,
@@ -140,18 +141,18 @@ pub async fn execute(mut command: Command, options: &Options, environment: &Envi
         Command::Rollback(arguments) => rollback::execute(client, arguments).await,
         Command::Patch(arguments) => write::patch(client, arguments).await,
         Command::Rotate(arguments) => rotate::execute(client, arguments, environment).await,
-        Command::Rotations(arguments) => rotations::execute(client, arguments).await,
-        Command::Copy(arguments) => write::copy(client, arguments).await,
-        Command::Move { transfer, confirmation } => write::move_to(client, transfer, confirmation.yes).await,
-        Command::Delete(arguments) => delete::delete(client, arguments).await,
-        Command::Undelete(arguments) => delete::undelete(client, arguments).await,
-        Command::Destroy(arguments) => delete::destroy(client, arguments).await,
+        Command::Rotations(arguments) => rotations::execute(&for_many_pages(client), arguments).await,
+        Command::Copy(arguments) => write::copy(client, arguments, target).await,
+        Command::Move { transfer, confirmation } => write::move_to(client, transfer, target, confirmation.yes).await,
+        Command::Delete(arguments) => delete::delete(client, arguments, target).await,
+        Command::Undelete(arguments) => delete::undelete(client, arguments, target).await,
+        Command::Destroy(arguments) => delete::destroy(client, arguments, target).await,
         Command::Versions { uri, format } => list::versions(client, uri, *format).await,
         Command::List { folder: None, format, .. } => list::mounts(client, *format).await,
         Command::List { folder: Some(folder), tree: true, .. } => tree::print(client, folder).await,
         Command::List { folder: Some(folder), format, .. } => list::list(client, folder, *format).await,
         Command::Search { folder, text, format } => {
-            list::search(client, folder, text.as_deref().unwrap_or_default(), *format).await
+            list::search(&for_many_pages(client), folder, text.as_deref().unwrap_or_default(), *format).await
         }
         Command::Watch { uri, interval, format } => tokio::select! {
             biased;
@@ -160,6 +161,11 @@ pub async fn execute(mut command: Command, options: &Options, environment: &Envi
             result = list::watch(client, uri, Duration::from_secs(*interval), *format) => result,
         },
     }
+}
+
+/// Returns a client whose default timeout applies to each page. A timeout that the user has set covers all pages.
+fn for_many_pages(client: &Client) -> Client {
+    if client.settings().sources().timeout.is_some() { client.clone() } else { client.with_timeout_per_page() }
 }
 
 impl Command {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use baokit::{Client, Code, Family, ReadOptions, SecretUri, Version};
 use serde_json::json;
 
-use super::folder::{self, Mode};
+use super::folder::{self, Mode, Target};
 use super::{parse, prompt};
 use crate::error::{Error, FAILURE, Result};
 use crate::shell;
@@ -110,10 +110,10 @@ impl Selection {
     }
 }
 
-pub async fn delete(client: &Client, arguments: &Delete) -> Result<()> {
+pub async fn delete(client: &Client, arguments: &Delete, target: Target<'_>) -> Result<()> {
     let Delete { uri, folder, confirmation } = arguments;
     if folder.recursive {
-        return folder::delete::delete(client, uri, Mode::new(folder.dry_run, confirmation.yes)).await;
+        return folder::delete::delete(client, uri, Mode::new(target, folder.dry_run, confirmation.yes)).await;
     }
     let parsed = parse(uri)?;
     reject_key(&parsed, "delete")?;
@@ -121,12 +121,12 @@ pub async fn delete(client: &Client, arguments: &Delete) -> Result<()> {
     Ok(client.delete(uri).await?)
 }
 
-pub async fn undelete(client: &Client, arguments: &Undelete) -> Result<()> {
+pub async fn undelete(client: &Client, arguments: &Undelete, target: Target<'_>) -> Result<()> {
     let Undelete { selection, folder, within, confirmation } = arguments;
     if folder.recursive {
         let reason = "a secret that was deleted earlier may have leaked, and must not come back";
         let within = within.ok_or_else(|| Error::usage(format!("-r needs a limit such as --within 1h: {reason}")))?;
-        let mode = Mode::new(folder.dry_run, confirmation.yes);
+        let mode = Mode::new(target, folder.dry_run, confirmation.yes);
         return folder::delete::undelete(client, &selection.uri, within, mode).await;
     }
     let (uri, versions) = &selection.split()?;
@@ -136,9 +136,9 @@ pub async fn undelete(client: &Client, arguments: &Undelete) -> Result<()> {
     Ok(client.undelete(uri, versions).await?)
 }
 
-pub async fn destroy(client: &Client, arguments: &Destroy) -> Result<()> {
+pub async fn destroy(client: &Client, arguments: &Destroy, target: Target<'_>) -> Result<()> {
     let Destroy { selection, all, recursive, dry_run, yes } = arguments;
-    let mode = Mode::new(*dry_run, *yes);
+    let mode = Mode::new(target, *dry_run, *yes);
     if *recursive {
         return folder::purge::folder(client, &selection.uri, mode).await;
     }

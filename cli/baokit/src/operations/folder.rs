@@ -5,9 +5,12 @@
 
 pub mod copy;
 pub mod delete;
+mod expiry;
 pub mod metadata;
+pub mod moving;
 pub mod purge;
 mod snapshot;
+mod target;
 
 use std::io::{self, IsTerminal};
 
@@ -15,6 +18,7 @@ use baokit::{Client, Code, SecretPrefix, SecretUri};
 use futures_util::TryStreamExt;
 
 use self::snapshot::Snapshot;
+pub use self::target::Target;
 use super::prompt;
 use crate::base::FOR_CHANGE;
 use crate::error::{Error, FAILURE, NOT_FOUND, Result};
@@ -73,45 +77,49 @@ pub fn reject_empty_names(text: &str) -> Result<()> {
 }
 
 /// What happens once a plan is shown.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Mode {
-    DryRun,
-    Ask,
-    Confirmed,
+#[derive(Clone, Copy)]
+pub struct Mode<'a> {
+    target: Target<'a>,
+    is_dry_run: bool,
+    is_confirmed: bool,
 }
 
-impl Mode {
-    pub fn new(is_dry_run: bool, is_confirmed: bool) -> Self {
-        match (is_dry_run, is_confirmed) {
-            (true, _) => Self::DryRun,
-            (false, false) => Self::Ask,
-            (false, true) => Self::Confirmed,
-        }
+impl<'a> Mode<'a> {
+    pub fn new(target: Target<'a>, is_dry_run: bool, is_confirmed: bool) -> Self {
+        Self { target, is_dry_run, is_confirmed }
     }
 
+    fn asks(self) -> bool {
+        !self.is_dry_run && !self.is_confirmed
+    }
+
+    /// Prints the plan, and then the server, which a long plan would otherwise push out of view.
     fn show(self, plan: &str) -> Result<()> {
         match output::print(output::printable_lines(plan)) {
             // A closed pipe usually ends the command with 0, which would report changes that never happened.
-            Err(error) if error.is_silent() && self != Self::DryRun => {
+            Err(error) if error.is_silent() && !self.is_dry_run => {
                 Err(Error::new(FAILURE, "standard output was closed, so nothing was changed: redirect it to a file"))
             }
-            result => result,
+            result => result.inspect(|()| output::note(self.target.describe())),
         }
     }
 
     /// Returns `false` for a dry run, and fails unless the user agrees. `change` is like `delete 3 secrets in FOLDER`.
     fn confirm(self, change: &str) -> Result<bool> {
-        match self {
-            Self::Confirmed => Ok(true),
-            Self::DryRun => {
-                output::note(format_args!("would {change}"));
-                Ok(false)
-            }
-            Self::Ask if !io::stdin().is_terminal() => {
-                Err(Error::usage(format!("there is no terminal to confirm on: add --yes to {change}")))
-            }
-            Self::Ask if prompt::confirm(&format!("Do you want to {change}?"))? => Ok(true),
-            Self::Ask => Err(Error::new(FAILURE, "cancelled: nothing was changed")),
+        if self.is_dry_run {
+            output::note(format_args!("would {change}"));
+            return Ok(false);
+        }
+        if self.is_confirmed {
+            return Ok(true);
+        }
+        if !io::stdin().is_terminal() {
+            return Err(Error::usage(format!("there is no terminal to confirm on: add --yes to {change}")));
+        }
+        if prompt::confirm(&format!("Do you want to {change}, on {}?", self.target.address()))? {
+            Ok(true)
+        } else {
+            Err(Error::new(FAILURE, "cancelled: nothing was changed"))
         }
     }
 }

@@ -73,7 +73,9 @@ pub async fn search(client: &Client, folder: &str, text: &str, format: Format) -
         uris.try_for_each(output::print_line)?;
     }
     if !found.is_complete {
-        return Err(Error::new(FAILURE, "the search is incomplete: search a smaller folder, or check the policy"));
+        let rule = client.settings().admit_prefix(folder)?.prefix().detailed_metadata_rule();
+        let advice = format!("search a smaller folder, or grant list on {rule}, which needs OpenBao 2.2 or later");
+        return Err(Error::new(FAILURE, format!("the search is incomplete: {advice}")));
     }
     Ok(())
 }

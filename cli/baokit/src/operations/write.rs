@@ -109,17 +109,24 @@ pub async fn patch(client: &Client, Update { target, cas }: &Update) -> Result<(
     format.print(&json!(change), &wrote(change.new_version))
 }
 
-pub async fn copy(client: &Client, arguments: &Transfer) -> Result<()> {
+pub async fn copy(client: &Client, arguments: &Transfer, target: folder::Target<'_>) -> Result<()> {
     if arguments.folder.recursive {
-        return folder::copy::copy(client, arguments).await;
+        let mode = folder::Mode::new(target, arguments.folder.dry_run, true);
+        return folder::copy::copy(client, arguments, mode).await;
     }
     let copied = client.copy_with(&arguments.from, &arguments.to, arguments.options()).await?;
     arguments.format.print(&json!(copied), &wrote(copied.new_version))
 }
 
-pub async fn move_to(client: &Client, arguments: &Transfer, is_confirmed: bool) -> Result<()> {
+pub async fn move_to(
+    client: &Client,
+    arguments: &Transfer,
+    target: folder::Target<'_>,
+    is_confirmed: bool,
+) -> Result<()> {
     if arguments.folder.recursive {
-        return folder::copy::move_to(client, arguments, is_confirmed).await;
+        let mode = folder::Mode::new(target, arguments.folder.dry_run, is_confirmed);
+        return folder::moving::move_to(client, arguments, mode).await;
     }
     let copied = client.move_with(&arguments.from, &arguments.to, arguments.options()).await?;
     note_unmoved_metadata(client, &arguments.from).await;

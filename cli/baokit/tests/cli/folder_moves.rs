@@ -1,17 +1,13 @@
 //! `move -r` on a real server, with a kill or a concurrent write at each of its requests, and its cost.
 
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::process::Command;
-use std::sync::{Arc, Mutex};
-use std::thread;
 use std::time::Instant;
 
-use baokit_openbao::wire;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::support::{LIVENESS, Launch, Real, api, wait_until};
+use crate::proxy::{Hook, Proxy};
+use crate::support::{Launch, Real, api, wait_until};
 
 /// More requests than the move of a small folder takes.
 const MAX_REQUESTS: usize = 100;
@@ -28,7 +24,7 @@ fn move_that_is_killed_at_any_request_finishes_when_repeated() {
         real.put(&format!("{root}/old/sub/api"), json!({"token": "current"}));
 
         proxy.reset(Hook::StallAt(limit));
-        let mut process = proxy.move_folder(&real, &root).start();
+        let mut process = proxy.carry(move_folder(&real, &root)).start();
         wait_until("the move stalls or ends", || proxy.count() >= limit || process.output().contains("baokit: moved"));
         if proxy.count() < limit {
             process.wait().success();
@@ -68,8 +64,9 @@ fn concurrent_write_stays_live_or_is_moved() {
             let root = format!("race-{case}-{number}");
             let path = format!("{root}/{target}");
             real.put(&format!("{root}/old/db"), json!({"password": "original"}));
-            proxy.reset(Hook::WriteBefore(number, path.clone(), written.clone()));
-            let outcome = proxy.move_folder(&real, &root).finish();
+            let (server, data, body) = (real.server.address(), format!("secret/data/{path}"), json!({"data": written}));
+            proxy.reset(Hook::once(move |at, _| at == number, move || drop(api(server, "POST", &data, body))));
+            let outcome = proxy.carry(move_folder(&real, &root)).finish();
             if proxy.count() < number {
                 outcome.success();
                 println!("a write to {target} before each of {} requests: {failures} moves failed", number - 1);
@@ -90,9 +87,68 @@ fn concurrent_write_stays_live_or_is_moved() {
     }
 }
 
+#[test]
+fn copy_that_is_deleted_at_any_request_is_noticed() {
+    let real = Real::new();
+    let proxy = Proxy::start(&real);
+    let mut kept = 0;
+    let mut lost = 0;
+    let mut unnoticed = 0;
+    for number in 1..MAX_REQUESTS {
+        let root = format!("deleted-{number}");
+        real.put(&format!("{root}/old/db"), json!({"password": "only"}));
+        let (server, copy) = (real.server.address(), format!("secret/data/{root}/new/db"));
+        proxy.reset(Hook::once(move |at, _| at == number, move || drop(api(server, "DELETE", &copy, Value::Null))));
+        let outcome = proxy.carry(move_folder(&real, &root)).finish();
+        if proxy.count() < number {
+            break;
+        }
+        match ["old", "new"].map(|folder| real.get(&format!("{root}/{folder}/db")).is_object()) {
+            [_, true] => drop(outcome.success()),
+            [true, false] => kept += usize::from(outcome.failure(1, "isn't live").contains("old/db")),
+            [false, false] if outcome.status.success() => unnoticed += 1,
+            [false, false] => lost += usize::from(outcome.failure(1, "undelete -r").contains("old/db")),
+        }
+    }
+    // The last listing of the source, and its read, follow the last check of the copy.
+    assert!(kept > 0 && lost > 0 && unnoticed <= 2, "{kept} kept, {lost} lost, {unnoticed} unnoticed");
+}
+
+#[test]
+fn one_of_two_opposite_moves_fails_and_its_advice_restores_the_secrets() {
+    let real = Real::new();
+    let proxy = Proxy::start(&real);
+    // With more secrets than run concurrently, the move stops early.
+    for count in [1, 30] {
+        let root = format!("opposite-{count}");
+        let [old, new] = ["old", "new"].map(|folder| format!("secret/{root}/{folder}/"));
+        (0..count).for_each(|index| real.put(&format!("{root}/old/{index}"), json!({"index": index})));
+        let mut opposite = real.command(&["move", "-r", "--yes", &new, &old]);
+        proxy.reset(Hook::once(|_, target| target.contains("/delete/"), move || drop(opposite.finish().success())));
+        proxy.carry(move_folder(&real, &root)).finish().failure(1, &format!("undelete -r openbao+kv2://{old}"));
+
+        real.run(&["undelete", "-r", &old, "--within", "10m", "--yes"]).success();
+        (0..count).for_each(|index| assert_eq!(real.get(&format!("{root}/old/{index}")), json!({"index": index})));
+    }
+}
+
+#[test]
+fn newer_version_of_a_copy_counts_as_live() {
+    let real = Real::new();
+    let proxy = Proxy::start(&real);
+    real.put("newer/old/db", json!({"password": "first"}));
+    let server = real.server.address();
+    let replace = move || {
+        api(server, "POST", "secret/data/newer/new/db", json!({"data": {"password": "second"}}));
+        api(server, "POST", "secret/destroy/newer/new/db", json!({"versions": [1]}));
+    };
+    proxy.reset(Hook::once(|_, target| target.contains("/delete/"), replace));
+    proxy.carry(move_folder(&real, "newer")).finish().warning("moved 1 secret");
+}
+
 /// `BAOKIT_TEST_SECRETS` sets the size of the folder. Every secret has an owner, which is the costlier case.
 #[test]
-fn move_takes_at_most_15_requests_per_secret() {
+fn move_takes_at_most_20_requests_per_secret() {
     let count = std::env::var("BAOKIT_TEST_SECRETS").map_or(200, |count| count.parse().unwrap());
     let real = Real::new();
     let name = |index: usize| format!("{}/{index}", index / 10);
@@ -102,16 +158,16 @@ fn move_takes_at_most_15_requests_per_secret() {
     }
     let proxy = Proxy::start(&real);
     let start = Instant::now();
-    let mut process = proxy.move_folder(&real, "cost").start();
+    let mut process = proxy.carry(move_folder(&real, "cost")).start();
     // One wait for the whole move would time out for a large folder on a slow machine.
-    for step in (0..count * 13).step_by(1000) {
-        wait_until("the move continues", || proxy.count() > step || process.output().contains("baokit:"));
+    for step in (0..count * 19).step_by(1000) {
+        wait_until("the move continues", || proxy.count() > step || process.output().contains("baokit: moved"));
     }
     process.wait().warning(&format!("moved {count} secrets"));
     let requests = proxy.count();
     let each = requests as f64 / count as f64;
     println!("{count} secrets: {requests} requests, {each:.2} each, in {:.1?}", start.elapsed());
-    assert!(requests <= 15 * count);
+    assert!(requests <= 20 * count);
     for index in 0..count {
         assert_eq!(real.get(&format!("cost/new/{}", name(index))), json!({"index": index}));
     }
@@ -119,119 +175,4 @@ fn move_takes_at_most_15_requests_per_secret() {
 
 fn move_folder(real: &Real, root: &str) -> Command {
     real.command(&["move", "-r", "--yes", &format!("secret/{root}/old/"), &format!("secret/{root}/new/")])
-}
-
-/// What the proxy does at a request. The first has the number 1.
-#[derive(Default)]
-enum Hook {
-    #[default]
-    None,
-    /// Forwards this request, but withholds its response. Later requests aren't forwarded.
-    StallAt(usize),
-    /// Writes a secret before it forwards this request.
-    WriteBefore(usize, String, Value),
-}
-
-#[derive(Default)]
-struct State {
-    hook: Hook,
-    count: usize,
-    /// Counts the resets, so that a request that a killed command has left behind can be dropped.
-    round: usize,
-}
-
-/// Forwards one request at a time, and counts them.
-struct Proxy {
-    url: String,
-    state: Arc<Mutex<State>>,
-}
-
-impl Proxy {
-    fn start(real: &Real) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let proxy = Self { url: format!("http://{}", listener.local_addr().unwrap()), state: Arc::default() };
-        let server = real.server.address();
-        let state = Arc::clone(&proxy.state);
-        thread::spawn(move || {
-            for socket in listener.incoming().take(10_000).flatten() {
-                let state = Arc::clone(&state);
-                thread::spawn(move || serve(&socket, server, &state));
-            }
-        });
-        proxy
-    }
-
-    fn reset(&self, hook: Hook) {
-        let mut state = self.state.lock().unwrap();
-        *state = State { hook, count: 0, round: state.round + 1 };
-    }
-
-    fn count(&self) -> usize {
-        self.state.lock().unwrap().count
-    }
-
-    fn move_folder(&self, real: &Real, root: &str) -> Command {
-        let mut command = move_folder(real, root);
-        command.env("BAO_ADDR", &self.url);
-        command
-    }
-}
-
-/// Serves one connection, until the command closes it.
-fn serve(mut socket: &TcpStream, server: SocketAddr, state: &Mutex<State>) {
-    let round = state.lock().unwrap().round;
-    let mut reader = BufReader::new(socket);
-    while let Some(Request { method, target, headers, body }) = Request::read(&mut reader) {
-        let mut state = state.lock().unwrap();
-        let is_stalled = |state: &State| matches!(state.hook, Hook::StallAt(limit) if state.count >= limit);
-        if state.round != round || is_stalled(&state) {
-            continue;
-        }
-        if target != LIVENESS {
-            state.count += 1;
-            if let Hook::WriteBefore(number, path, data) = &state.hook
-                && *number == state.count
-            {
-                api(server, "POST", &format!("secret/data/{path}"), json!({"data": data}));
-            }
-        }
-        let Ok(reply) = wire::exchange(server, &method, &target, &headers, &body) else { return };
-        if is_stalled(&state) {
-            continue;
-        }
-        drop(state);
-        let mut head = format!("HTTP/1.1 {} Proxied\r\ncontent-length: {}\r\n", reply.status, reply.body.len());
-        for (name, value) in reply.headers.iter().filter(|(name, _)| is_end_to_end(name)) {
-            head += &format!("{name}: {value}\r\n");
-        }
-        if socket.write_all(&[head.as_bytes(), b"\r\n", &reply.body].concat()).is_err() {
-            return;
-        }
-    }
-}
-
-fn is_end_to_end(header: &str) -> bool {
-    !["connection", "content-length", "host", "transfer-encoding"].contains(&header)
-}
-
-struct Request {
-    method: String,
-    target: String,
-    headers: Vec<(String, String)>,
-    body: Vec<u8>,
-}
-
-impl Request {
-    fn read(reader: &mut BufReader<&TcpStream>) -> Option<Self> {
-        let head: Vec<_> = reader.by_ref().lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
-        let (first, headers) = head.split_first()?;
-        let (method, rest) = first.split_once(' ')?;
-        let headers = headers.iter().filter_map(|line| line.split_once(": "));
-        let mut headers: Vec<_> = headers.map(|(name, value)| (name.to_lowercase(), value.to_owned())).collect();
-        let length = headers.iter().find(|(name, _)| name == "content-length");
-        let mut body = vec![0; length.map_or(0, |(_, length)| length.parse().unwrap())];
-        reader.read_exact(&mut body).ok()?;
-        headers.retain(|(name, _)| is_end_to_end(name));
-        Some(Self { method: method.to_owned(), target: rest.split_once(' ')?.0.to_owned(), headers, body })
-    }
 }

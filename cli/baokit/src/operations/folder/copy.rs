@@ -1,15 +1,10 @@
-//! `copy -r` and `move -r`.
-//!
-//! A move copies everything before it deletes anything, and never purges. So each value is always live at the source,
-//! at the destination or at both.
-
-use std::collections::BTreeSet;
+//! `copy -r`, whose plan is also the first half of `move -r`.
 
 use baokit::{Client, MetadataChange, ReadOptions, SecretUri};
 use serde_json::{Value, json};
 
 use super::snapshot::Snapshot;
-use super::{Folder, Mode, count, metadata, reject_rotations, require_none};
+use super::{Folder, Mode, count, expiry, metadata, reject_rotations, require_none};
 use crate::base::{Base, FOR_CHANGE};
 use crate::difference::Difference;
 use crate::error::{Error, Result, is_missing};
@@ -17,53 +12,24 @@ use crate::operations::write::Transfer;
 use crate::output::{self, note};
 use crate::transfer::{Step, batch};
 
-pub async fn copy(client: &Client, arguments: &Transfer) -> Result<()> {
-    let mode = Mode::new(arguments.folder.dry_run, true);
+pub async fn copy(client: &Client, arguments: &Transfer, mode: Mode<'_>) -> Result<()> {
     let (from, to) = parse(client, arguments)?;
     let sources = from.plan().await?;
     let plan = Plan::new(&from, &to, &sources, arguments.overwrite).await?;
-    plan.show("copy", mode, arguments)?;
+    plan.show(Purpose::Copy, mode, arguments)?;
     if plan.copies.is_empty() {
         return Err(from.nothing_found("there is nothing to copy, because every secret is deleted"));
     }
     let missing = plan.copies.iter().filter(|copy| copy.write.is_some()).count();
     let summary = format!("{missing} of {} from {} to {}", count(plan.copies.len(), "secret"), from.uri(), to.uri());
     if mode.confirm(&format!("copy {summary}"))? {
-        plan.apply(client, "copy").await?;
+        plan.apply(client, Purpose::Copy).await?;
         note(format_args!("copied {summary}"));
     }
     Ok(())
 }
 
-pub async fn move_to(client: &Client, arguments: &Transfer, is_confirmed: bool) -> Result<()> {
-    let mode = Mode::new(arguments.folder.dry_run, is_confirmed);
-    let (from, to) = parse(client, arguments)?;
-    from.reject_mount("move")?;
-    let sources = from.plan().await?;
-    let plan = Plan::new(&from, &to, &sources, arguments.overwrite).await?;
-    plan.show("move", mode, arguments)?;
-    if plan.copies.is_empty() {
-        return report_nothing_to_move(&from, &to, &sources).await;
-    }
-    if mode == Mode::Ask {
-        note("first stop whatever writes or rotates these secrets, or it will recreate them at the old path");
-    }
-    let summary = format!("{} from {} to {}", count(plan.copies.len(), "secret"), from.uri(), to.uri());
-    if !mode.confirm(&format!("move {summary}"))? {
-        return Ok(());
-    }
-    let copied: Vec<_> = plan.copies.iter().map(|copy| copy.source).collect();
-    plan.apply(client, "move").await?;
-    let deleted = batch::apply("Deleting", copied.into_iter().map(Snapshot::delete)).await;
-    deleted.inspect_err(|_| note(format_args!("every secret was already copied to {}", to.uri())))?;
-    let advice = "stop whatever writes there, and repeat the command; --overwrite replaces an outdated copy";
-    require_none(&from.live_secrets().await?, "the move is incomplete: the source still has", advice)?;
-    note(format_args!("moved {summary}"));
-    note("the history stays at the source, where older versions are still readable; `destroy --all -r` removes it");
-    Ok(())
-}
-
-fn parse<'a>(client: &'a Client, arguments: &Transfer) -> Result<(Folder<'a>, Folder<'a>)> {
+pub(super) fn parse<'a>(client: &'a Client, arguments: &Transfer) -> Result<(Folder<'a>, Folder<'a>)> {
     let from = Folder::parse(client, &arguments.from)?;
     let to = Folder::parse(client, &arguments.to)?;
     if from.uri().starts_with(to.uri()) || to.uri().starts_with(from.uri()) {
@@ -73,30 +39,39 @@ fn parse<'a>(client: &'a Client, arguments: &Transfer) -> Result<(Folder<'a>, Fo
     Ok((from, to))
 }
 
-/// Succeeds if an earlier move may have finished, so that a script can repeat an interrupted one.
-async fn report_nothing_to_move(from: &Folder<'_>, to: &Folder<'_>, sources: &[Snapshot<'_>]) -> Result<()> {
-    let live = BTreeSet::from_iter(to.live_secrets().await?);
-    if !sources.iter().any(|source| live.contains(&destination(from, to, source))) {
-        let reason = "there is nothing to move: every secret is deleted, and the destination has none of them";
-        return Err(from.nothing_found(reason));
-    }
-    note(format_args!("there is nothing to move: every secret in {} is deleted or was moved", from.uri()));
-    Ok(())
-}
-
 /// Returns the URI in `to` that corresponds to `source` in `from`.
-fn destination(from: &Folder<'_>, to: &Folder<'_>, source: &Snapshot<'_>) -> String {
-    source.uri.as_str().replacen(from.uri(), to.uri(), 1)
+pub(super) fn destination(from: &Folder<'_>, to: &Folder<'_>, source: &Snapshot<'_>) -> Result<SecretUri> {
+    Ok(SecretUri::parse(&source.uri.as_str().replacen(from.uri(), to.uri(), 1))?)
 }
 
-struct Plan<'a> {
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    Copy,
+    Move,
+}
+
+impl Purpose {
+    fn command(self) -> &'static str {
+        match self {
+            Self::Copy => "copy",
+            Self::Move => "move",
+        }
+    }
+}
+
+pub(super) struct Plan<'a> {
     copies: Vec<SecretCopy<'a>>,
     /// The sources without a live version.
-    skipped: Vec<&'a Snapshot<'a>>,
+    pub skipped: Vec<&'a Snapshot<'a>>,
 }
 
 impl<'a> Plan<'a> {
-    async fn new(from: &Folder<'_>, to: &Folder<'a>, sources: &'a [Snapshot<'a>], overwrites: bool) -> Result<Self> {
+    pub async fn new(
+        from: &Folder<'_>,
+        to: &Folder<'a>,
+        sources: &'a [Snapshot<'a>],
+        overwrites: bool,
+    ) -> Result<Self> {
         reject_rotations(sources).await?;
         let copies = batch::read("Comparing", sources.iter().map(|source| SecretCopy::plan(from, to, source))).await?;
         let mut plan = Self { copies: Vec::new(), skipped: Vec::new() };
@@ -115,13 +90,18 @@ impl<'a> Plan<'a> {
         Ok(plan)
     }
 
-    fn show(&self, command: &str, mode: Mode, arguments: &Transfer) -> Result<()> {
+    /// Returns each live source with the URI of its copy.
+    pub fn pairs(&self) -> Vec<(&'a Snapshot<'a>, SecretUri)> {
+        self.copies.iter().map(|copy| (copy.source, copy.uri.clone())).collect()
+    }
+
+    pub fn show(&self, purpose: Purpose, mode: Mode<'_>, arguments: &Transfer) -> Result<()> {
         if arguments.format.json {
             let copies = self.copies.iter().map(SecretCopy::to_json);
             let skipped = self.skipped.iter().map(|source| json!({"from": source.uri, "action": "skip"}));
             mode.show(&format!("{}\n", *output::json(&copies.chain(skipped).collect())?))?;
         } else {
-            let copies = self.copies.iter().map(|copy| copy.describe(command));
+            let copies = self.copies.iter().map(|copy| copy.describe(purpose.command()));
             let skipped = self.skipped.iter().map(|source| source.describe_skipped());
             mode.show(&copies.chain(skipped).collect::<String>())?;
         }
@@ -131,8 +111,15 @@ impl<'a> Plan<'a> {
         Ok(())
     }
 
-    async fn apply(self, client: &Client, command: &str) -> Result<()> {
-        batch::apply("Copying", self.copies.into_iter().map(|copy| copy.apply(client, command))).await
+    pub async fn apply(self, client: &Client, purpose: Purpose) -> Result<()> {
+        let pairs = self.pairs();
+        batch::apply("Copying", self.copies.into_iter().map(|copy| copy.apply(client, purpose))).await?;
+        let reads = pairs.iter().map(|(_, uri)| Snapshot::read(client, uri.clone(), FOR_CHANGE));
+        let copies = batch::read("Checking", reads).await?;
+        expiry::warn_of_changes(
+            pairs.iter().zip(&copies).filter_map(|((source, _), copy)| Some((*source, copy.as_ref()?))),
+        );
+        Ok(())
     }
 }
 
@@ -158,7 +145,7 @@ impl<'a> SecretCopy<'a> {
         if secret.version() != source.version() {
             return Err(source.changed_error());
         }
-        let uri = SecretUri::parse(&destination(from, to, source))?;
+        let uri = destination(from, to, source)?;
         let existing = Snapshot::read(client, uri.clone(), FOR_CHANGE).await?;
         let base = match &existing {
             Some(existing) => {
@@ -173,7 +160,12 @@ impl<'a> SecretCopy<'a> {
         Ok(Some(Self { source, uri, existing, write }))
     }
 
-    async fn apply(self, client: &Client, command: &str) -> Result<()> {
+    async fn apply(self, client: &Client, purpose: Purpose) -> Result<()> {
+        // A leaked value may have been destroyed while the prompt was open. A copy doesn't ask, and must work while
+        // others write to the folder.
+        if purpose == Purpose::Move && self.write.is_some() {
+            self.source.recheck().await?;
+        }
         match (&self.existing, &self.write) {
             // The metadata goes first. A rerun counts equal data as done, and `delete_version_after` applies only to
             // later writes.
@@ -183,7 +175,7 @@ impl<'a> SecretCopy<'a> {
             (Some(_), Some(_)) => {}
         }
         match self.write {
-            Some(write) => write.apply(client, command).await,
+            Some(write) => write.apply(client, purpose.command()).await,
             None => Ok(()),
         }
     }

@@ -10,7 +10,7 @@ use crate::error::Result;
 use crate::output::note;
 use crate::transfer::batch;
 
-pub async fn delete(client: &Client, uri: &str, mode: Mode) -> Result<()> {
+pub async fn delete(client: &Client, uri: &str, mode: Mode<'_>) -> Result<()> {
     let folder = Folder::parse(client, uri)?;
     folder.reject_mount("delete")?;
     let secrets = folder.plan().await?;
@@ -34,7 +34,7 @@ pub async fn delete(client: &Client, uri: &str, mode: Mode) -> Result<()> {
 }
 
 /// Restores the secrets that were deleted at most `within` ago. An earlier deletion may be that of a leaked value.
-pub async fn undelete(client: &Client, uri: &str, within: Duration, mode: Mode) -> Result<()> {
+pub async fn undelete(client: &Client, uri: &str, within: Duration, mode: Mode<'_>) -> Result<()> {
     let folder = Folder::parse(client, uri)?;
     let (live, others) = split_live(folder.plan().await?).await?;
     let mut restorable = Vec::new();

@@ -9,7 +9,7 @@ use crate::operations::parse_whole;
 use crate::output::note;
 use crate::transfer::batch;
 
-pub async fn secret(client: &Client, uri: &str, mode: Mode) -> Result<()> {
+pub async fn secret(client: &Client, uri: &str, mode: Mode<'_>) -> Result<()> {
     require_direct(client, "--all")?;
     let uri = parse_whole(client, uri, "destroy --all")?;
     let Some(secret) = Snapshot::read(client, uri.clone(), ReadOptions::new().strong()).await? else {
@@ -30,7 +30,7 @@ pub async fn secret(client: &Client, uri: &str, mode: Mode) -> Result<()> {
     Ok(())
 }
 
-pub async fn folder(client: &Client, uri: &str, mode: Mode) -> Result<()> {
+pub async fn folder(client: &Client, uri: &str, mode: Mode<'_>) -> Result<()> {
     let folder = Folder::parse(client, uri)?;
     folder.reject_mount("destroy --all")?;
     let secrets = folder.plan().await?;
@@ -74,7 +74,7 @@ fn reject_stage(secret: &Snapshot<'_>) -> Result<()> {
 }
 
 /// Shows the plan, and returns `false` for a dry run.
-fn confirm(secrets: &[Snapshot<'_>], subject: &str, mode: Mode) -> Result<bool> {
+fn confirm(secrets: &[Snapshot<'_>], subject: &str, mode: Mode<'_>) -> Result<bool> {
     let readable = |secret: &Snapshot<'_>| secret.versions().iter().filter(|version| is_readable(version)).count();
     let line = |secret: &Snapshot<'_>| {
         format!(

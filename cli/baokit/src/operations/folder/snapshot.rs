@@ -41,6 +41,10 @@ impl<'a> Snapshot<'a> {
         Rotation::is_stage(self.uri.as_str())
     }
 
+    pub fn is_stuck(&self) -> bool {
+        Rotation::is_stuck(&self.uri, self.metadata.versions(), SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default())
+    }
+
     /// Returns `true` if the newest version can be read.
     pub async fn is_live(&self) -> Result<bool> {
         let Some(newest) = self.newest().filter(|version| is_readable(version)) else { return Ok(false) };
@@ -124,6 +128,14 @@ impl<'a> Snapshot<'a> {
 
     fn mount(&self) -> Kv2 {
         self.client.kv2(self.uri.mount())
+    }
+}
+
+/// Returns `true` if the secret exists, and its newest version can be read.
+pub async fn is_live(client: &Client, uri: &SecretUri, options: ReadOptions) -> Result<bool> {
+    match Snapshot::read(client, uri.clone(), options).await? {
+        Some(secret) => secret.is_live().await,
+        None => Ok(false),
     }
 }
 

@@ -1,0 +1,118 @@
+//! `move -r`.
+//!
+//! A move copies everything before it deletes anything, deletes a source only while its copy is live, and never purges.
+//! Someone else can still delete a copy just after that check, so the move checks again at the end.
+
+use baokit::{Client, ReadOptions, SecretUri};
+
+use super::copy::{Plan, Purpose, destination, parse};
+use super::snapshot::{Snapshot, is_live};
+use super::{Folder, Mode, count, require_none};
+use crate::base::FOR_CHANGE;
+use crate::error::{Error, FAILURE, Result};
+use crate::operations::write::Transfer;
+use crate::output::note;
+use crate::transfer::batch;
+
+pub async fn move_to(client: &Client, arguments: &Transfer, mode: Mode<'_>) -> Result<()> {
+    let (from, to) = parse(client, arguments)?;
+    from.reject_mount("move")?;
+    let sources = from.plan().await?;
+    let plan = Plan::new(&from, &to, &sources, arguments.overwrite).await?;
+    plan.show(Purpose::Move, mode, arguments)?;
+    let pairs = plan.pairs();
+    for (Snapshot { uri, .. }, _) in pairs.iter().filter(|(source, _)| source.is_stuck()) {
+        log::warn!(
+            "the rotation of {uri} is stuck, which its copy won't show: only an older version may work, so repair it \
+             first, as `baokit rotations` advises"
+        );
+    }
+    let unmoved = name_unmoved(&from, &to, &plan.skipped).await?;
+    if pairs.is_empty() {
+        return report_nothing_to_move(&from, &to, sources.len(), unmoved);
+    }
+    if mode.asks() {
+        note("first stop whatever writes or rotates these secrets, or it will recreate them at the old path");
+    }
+    let summary = format!("{} from {} to {}", count(pairs.len(), "secret"), from.uri(), to.uri());
+    if !mode.confirm(&format!("move {summary}"))? {
+        return Ok(());
+    }
+
+    plan.apply(client, Purpose::Move).await?;
+    let deletions = pairs.iter().map(|(source, copy)| delete_source(client, source, copy));
+    let deleted = batch::apply("Deleting", deletions).await;
+    // An opposite move stops this one early, but may already have deleted the copies of deleted sources.
+    match (deleted, require_no_loss(&from, &pairs).await) {
+        (Ok(()), checked) => checked?,
+        (Err(error), Err(other)) => return Err(error.and(other)),
+        (Err(error), Ok(())) => {
+            note(format_args!("every secret was already copied to {}", to.uri()));
+            return Err(error);
+        }
+    }
+    let advice = "stop whatever writes there, and repeat the command; --overwrite replaces an outdated copy";
+    require_none(&from.live_secrets().await?, "the move is incomplete: the source still has", advice)?;
+
+    match unmoved {
+        0 => note(format_args!("moved {summary}")),
+        _ => note(format_args!("moved {summary}, but not {}", count(unmoved, "deleted secret"))),
+    }
+    note("the history stays at the source, where older versions are still readable");
+    Ok(())
+}
+
+/// Names the deleted sources that aren't live at the destination, and returns their number.
+///
+/// That isn't a failure: a finished move looks the same if such a secret was deleted before it.
+async fn name_unmoved(from: &Folder<'_>, to: &Folder<'_>, deleted: &[&Snapshot<'_>]) -> Result<usize> {
+    let is_moved = async |source: &&Snapshot<'_>| {
+        match is_live(to.client, &destination(from, to, source)?, FOR_CHANGE).await {
+            // A policy only has to cover the destinations of live secrets.
+            Err(error) if error.is_denial() => Ok(false),
+            result => result,
+        }
+    };
+    let states = batch::read("Checking", deleted.iter().map(is_moved)).await?;
+    let unmoved: Vec<_> = deleted.iter().zip(states).filter(|(_, is_moved)| !is_moved).collect();
+    for (source, _) in &unmoved {
+        note(format_args!("not moved: {} is deleted, and no live copy was found in {}", source.uri, to.uri()));
+    }
+    Ok(unmoved.len())
+}
+
+/// Succeeds if an earlier move may have finished, so that a script can repeat an interrupted one.
+fn report_nothing_to_move(from: &Folder<'_>, to: &Folder<'_>, total: usize, unmoved: usize) -> Result<()> {
+    if unmoved == total {
+        let reason = "there is nothing to move: every secret is deleted, and the destination has none of them";
+        return Err(from.nothing_found(reason));
+    }
+    let found = format!("{} has {} of their {}", to.uri(), total - unmoved, count(total, "name"));
+    note(format_args!("there is nothing to move: every secret in {} is deleted, and {found}", from.uri()));
+    Ok(())
+}
+
+async fn delete_source(client: &Client, source: &Snapshot<'_>, copy: &SecretUri) -> Result<()> {
+    if !is_live(client, copy, ReadOptions::new().strong()).await? {
+        let advice = "stop whatever deletes there, and repeat the command with --overwrite";
+        return Err(Error::new(
+            FAILURE,
+            format!("{} wasn't deleted, because its copy isn't live: {advice}", source.uri),
+        ));
+    }
+    source.delete().await
+}
+
+/// Fails if neither a source nor its copy is live.
+async fn require_no_loss(from: &Folder<'_>, pairs: &[(&Snapshot<'_>, SecretUri)]) -> Result<()> {
+    let find_lost = async |source: &Snapshot<'_>, copy: &SecretUri| {
+        let client = from.client;
+        let is_kept = is_live(client, copy, FOR_CHANGE).await? || is_live(client, &source.uri, FOR_CHANGE).await?;
+        Ok((!is_kept).then(|| source.uri.to_string()))
+    };
+    let lost = batch::read("Checking", pairs.iter().map(|(source, copy)| find_lost(source, copy))).await?;
+    let lost: Vec<_> = lost.into_iter().flatten().collect();
+    let advice =
+        format!("stop any other move, and restore the source with `baokit undelete -r {} --within 10m`", from.uri());
+    require_none(&lost, "neither the source nor the copy is live for", &advice)
+}

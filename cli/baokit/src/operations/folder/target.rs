@@ -1,0 +1,68 @@
+//! Names the server that a command is about to change, because baokit and `bao` can read different variables.
+
+use baokit::{Origin, Provider, Settings, SettingsBuilder};
+
+use crate::connection::DEFAULT_ADDRESS;
+use crate::environment::Environment;
+
+#[derive(Clone, Copy)]
+pub struct Target<'a> {
+    pub settings: &'a Settings,
+    pub environment: &'a Environment,
+}
+
+impl Target<'_> {
+    pub fn address(&self) -> String {
+        self.settings.nodes().iter().map(Origin::as_str).collect::<Vec<_>>().join(",")
+    }
+
+    /// Returns a line with the address, the namespace and their variables, and the variables of `bao` that disagree.
+    pub fn describe(&self) -> String {
+        let sources = self.settings.sources();
+        let address = format!("server {}{}", self.address(), self.origin(sources.address.as_deref()));
+        let namespace = match self.settings.namespace() {
+            Some(name) => format!("namespace {name}{}", self.origin(sources.namespace.as_deref())),
+            None => "root namespace".to_owned(),
+        };
+        match (self.ignored_address(), self.ignored_namespace()) {
+            (None, None) => format!("{address}, {namespace}"),
+            (Some(name), None) | (None, Some(name)) => format!("{address}, {namespace}; {name} is ignored"),
+            (Some(first), Some(second)) => format!("{address}, {namespace}; {first} and {second} are ignored"),
+        }
+    }
+
+    /// Returns a setting's variable in parentheses. The default address and `--dev` have none.
+    fn origin(&self, source: Option<&str>) -> String {
+        let variable = source.filter(|name| self.environment.text(name).is_some());
+        variable.map(|name| format!(" ({name})")).unwrap_or_default()
+    }
+
+    fn ignored_address(&self) -> Option<String> {
+        let name = self.official_variables("ADDR").into_iter().find(|name| self.environment.text(name).is_some())?;
+        let is_a_node = |address: &Origin| self.settings.nodes().contains(address);
+        let is_used = self.settings_of(&name).build().is_ok_and(|its| its.nodes().iter().all(is_a_node));
+        (!is_used).then_some(name)
+    }
+
+    fn ignored_namespace(&self) -> Option<String> {
+        // An empty variable selects the root namespace.
+        let name =
+            self.official_variables("NAMESPACE").into_iter().find(|name| self.environment.get(name).is_some())?;
+        let its = self.settings_of(&name).url(DEFAULT_ADDRESS).build();
+        let is_used = its.is_ok_and(|its| its.namespace() == self.settings.namespace());
+        (!is_used).then_some(name)
+    }
+
+    /// Returns the variables that `bao` or `vault` reads, in their order of precedence.
+    fn official_variables(&self, suffix: &str) -> [String; 2] {
+        let prefixes =
+            if self.settings.provider() == Provider::HashiCorp { ["VAULT", "BAO"] } else { ["BAO", "VAULT"] };
+        prefixes.map(|prefix| format!("{prefix}_{suffix}"))
+    }
+
+    /// Returns the settings that one variable alone would yield.
+    fn settings_of(&self, variable: &str) -> SettingsBuilder {
+        let lookup = |name: &str| self.environment.text(name).filter(|_| name == variable);
+        SettingsBuilder::from_lookup(self.settings.provider(), lookup).without_credential()
+    }
+}
