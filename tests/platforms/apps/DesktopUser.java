@@ -3,12 +3,21 @@
 
 import java.awt.Component;
 import java.awt.Container;
+import java.awt.GridBagLayout;
+import java.awt.KeyboardFocusManager;
+import java.awt.Rectangle;
+import java.awt.Robot;
 import java.awt.Toolkit;
 import java.awt.Window;
 import java.awt.datatransfer.DataFlavor;
+import java.awt.datatransfer.StringSelection;
+import java.awt.event.KeyEvent;
 import java.awt.event.WindowEvent;
+import java.awt.geom.Rectangle2D;
 import java.awt.image.BufferedImage;
 import java.io.File;
+import java.net.URLDecoder;
+import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Objects;
@@ -17,10 +26,12 @@ import java.util.concurrent.FutureTask;
 import java.util.stream.IntStream;
 import javax.imageio.ImageIO;
 import javax.swing.JButton;
+import javax.swing.JComponent;
 import javax.swing.JLabel;
 import javax.swing.JList;
 import javax.swing.JPasswordField;
 import javax.swing.JRootPane;
+import javax.swing.JTextArea;
 import javax.swing.SwingUtilities;
 import javax.swing.text.JTextComponent;
 
@@ -41,13 +52,17 @@ public class DesktopUser {
         System.exit(0);
     }
 
-    /** Runs a command. Actions return false if their widget isn't there or is disabled. */
+    /** Runs a command. Actions return false if their widget isn't there or is disabled, and focus it as a mouse would. */
     static Object run(String[] words) throws Exception {
         return switch (words[0]) {
             case "look" -> String.join("|", widgets(Component.class).stream().map(DesktopUser::text).filter(Objects::nonNull).toList());
             case "click" -> click(words[1], words.length > 2 ? rowOf(words[2]) : widgets(Component.class));
             case "select" -> select(words[1]);
             case "type" -> type(words[1], words[2]);
+            case "press" -> press(words[1].split("\\+"));
+            case "focus" -> describe(KeyboardFocusManager.getCurrentKeyboardFocusManager().getFocusOwner());
+            case "clipped" -> clipped();
+            case "copy" -> copy(URLDecoder.decode(words[1], StandardCharsets.UTF_8));
             case "close" -> close(SwingUtilities.getWindowAncestor(widgets(JRootPane.class).get(0)));
             case "clipboard" -> Toolkit.getDefaultToolkit().getSystemClipboard().getData(DataFlavor.stringFlavor);
             case "screenshot" -> screenshot(new File(words[1]));
@@ -58,6 +73,7 @@ public class DesktopUser {
     static boolean click(String text, List<Component> candidates) {
         for (Component widget : candidates) {
             if (widget instanceof JButton button && button.isEnabled() && text.equals(button.getText())) {
+                button.requestFocusInWindow();
                 button.doClick(0);
                 return true;
             }
@@ -68,6 +84,7 @@ public class DesktopUser {
     static boolean select(String name) {
         for (JList<?> list : widgets(JList.class)) {
             if (names(list).contains(name)) {
+                list.requestFocusInWindow();
                 list.setSelectedIndex(names(list).indexOf(name));
                 return true;
             }
@@ -78,8 +95,57 @@ public class DesktopUser {
     static boolean type(String key, String value) {
         List<Component> row = rowOf(key);
         if (row.isEmpty() || !(row.get(1) instanceof JPasswordField field)) return false;
+        field.requestFocusInWindow();
         field.setText(value);
         return true;
+    }
+
+    /** Presses a key combination, such as CONTROL and V, through the X server. The window receives it later. */
+    static boolean press(String[] names) throws Exception {
+        Robot robot = new Robot();
+        int[] codes = new int[names.length];
+        for (int i = 0; i < names.length; i++) codes[i] = KeyEvent.class.getField("VK_" + names[i]).getInt(null);
+        for (int code : codes) robot.keyPress(code);
+        for (int i = codes.length - 1; i >= 0; i--) robot.keyRelease(codes[i]);
+        return true;
+    }
+
+    static boolean copy(String text) {
+        Toolkit.getDefaultToolkit().getSystemClipboard().setContents(new StringSelection(text), null);
+        return true;
+    }
+
+    /** Names a widget. One in a table is named with its key, as in "Show password" and "field password". */
+    static String describe(Component widget) {
+        if (widget == null) return "nothing";
+        if (widget instanceof JList<?> list) return list.isSelectionEmpty() ? "list" : "list " + list.getSelectedValue();
+        String name = widget instanceof JButton button ? button.getText() : widget instanceof JPasswordField ? "field" : "text";
+        if (widget.getParent() == null || !(widget.getParent().getLayout() instanceof GridBagLayout grid)) return name;
+        int row = grid.getConstraints(widget).gridy;
+        for (Component cell : widget.getParent().getComponents()) {
+            if (row >= 0 && grid.getConstraints(cell).gridy == row) return name + " " + text(cell);
+        }
+        return name;
+    }
+
+    /** Names the buttons that aren't entirely in view, and each start or end of a text that isn't. */
+    static String clipped() throws Exception {
+        List<String> clipped = new ArrayList<>();
+        for (JComponent widget : widgets(JComponent.class)) {
+            Rectangle visible = widget.getVisibleRect();
+            if (widget instanceof JButton && !visible.getSize().equals(widget.getSize())) clipped.add(describe(widget));
+            if (widget instanceof JLabel && visible.width < widget.getPreferredSize().width) clipped.add(describe(widget));
+            if (widget instanceof JTextComponent field && !(widget instanceof JPasswordField)) {
+                if (!isVisible(field, 0)) clipped.add("start of " + describe(widget));
+                if (!isVisible(field, field.getText().length())) clipped.add("end of " + describe(widget));
+            }
+        }
+        return String.join("|", clipped);
+    }
+
+    static boolean isVisible(JTextComponent field, int offset) throws Exception {
+        Rectangle2D place = field.modelToView2D(offset);
+        return place != null && field.getVisibleRect().contains(place.getX(), place.getCenterY());
     }
 
     static boolean close(Window window) {
@@ -99,7 +165,11 @@ public class DesktopUser {
 
     /** Returns the widgets from a key's label onwards. */
     static List<Component> rowOf(String key) {
-        return widgets(Component.class).stream().dropWhile(it -> !(it instanceof JLabel && key.equals(text(it)))).toList();
+        return widgets(Component.class).stream().dropWhile(it -> !(isLabel(it) && key.equals(text(it)))).toList();
+    }
+
+    static boolean isLabel(Component widget) {
+        return widget instanceof JLabel || widget instanceof JTextArea;
     }
 
     static String text(Component widget) {

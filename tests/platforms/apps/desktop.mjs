@@ -7,6 +7,9 @@ import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import * as backend from "./backend.mjs";
 
+const LONG_KEY = `spring.datasource.${"reporting_replica_".repeat(6)}password`;
+const LONG_VALUE = `start-${"0123456789abcdef".repeat(8)}-end`;
+
 const { faults, seen, stored, until } = backend;
 const app = backend.startApp();
 app.stderr.pipe(process.stderr);
@@ -21,6 +24,15 @@ await backend.runSteps(
     colleagueEdits,
     lostResponseSavesOnce,
     lostEditIsTakenBack,
+    keyboardEdit,
+    escapeCancels,
+    failedSaveKeepsFocus,
+    pasteDropsFinalLineBreak,
+    pasteRefusesOtherLineBreaks,
+    longValueWraps,
+    longKeyWraps,
+    focusScrollsIntoView,
+    secondSpaceHides,
     serviceOutage,
     issuerOutage,
     signOutDuringRefresh,
@@ -29,7 +41,7 @@ await backend.runSteps(
     signOutWhileOffline,
     closingSignsOut,
   ],
-  () => send("look"),
+  async () => `${await send("look")}\nFocused: ${await send("focus")}\nOut of view: ${await send("clipped")}`,
 );
 
 async function slowSignIn() {
@@ -117,6 +129,130 @@ async function lostEditIsTakenBack() {
   assert.equal((await stored("smtp")).data.password, "saved once");
 }
 
+async function keyboardEdit() {
+  await stored("keyboard", { password: "old", user: "old" });
+  await tabTo("Reload");
+  await press("SPACE");
+  await see("keyboard");
+  await focusOn("list");
+  await pressUntil("DOWN", "list keyboard");
+  await see("|keyboard|");
+  await tabTo("Edit");
+  await press("SPACE");
+  await focusOn("field password");
+  await paste("n3w-password\n");
+  await tabTo("field user");
+  await press("CONTROL+A", "A", "D", "A", "ENTER");
+  await see("Saved keyboard.");
+  assert.deepEqual((await stored("keyboard")).data, { password: "n3w-password", user: "ada" });
+  await focusOn("list keyboard");
+}
+
+async function escapeCancels() {
+  await create("escape", { password: "old" });
+  await edit("password", "unwanted");
+  await press("ESCAPE");
+  await see("Version 1");
+  await focusOn("list escape");
+
+  await create("no fields", { port: 5432 });
+  await act("click", "Edit");
+  await focusOn("Cancel");
+  await press("ESCAPE");
+  await see("Version 1");
+  assert.equal((await stored("escape")).metadata.version, 1);
+}
+
+async function failedSaveKeepsFocus() {
+  await create("retry", { password: "old", user: "old" });
+  await edit("user", "ada");
+  faults.loseResponse = true;
+  await press("ENTER");
+  await see("may not have been saved");
+  faults.loseResponse = false;
+  await focusOn("field user");
+  await press("ENTER");
+  await see("Saved retry.");
+}
+
+async function pasteDropsFinalLineBreak() {
+  await create("paste", { password: "old" });
+  const cases = { "unix\n": "unix", "windows\r\n": "windows", " spaces \n": " spaces ", plain: "plain" };
+  for (const [pasted, expected] of Object.entries(cases)) {
+    await edit("password", "replaced");
+    await paste(pasted);
+    await press("ENTER");
+    await see("Saved paste.");
+    assert.equal((await stored("paste")).data.password, expected);
+  }
+}
+
+async function pasteRefusesOtherLineBreaks() {
+  await create("lines", { password: "old" });
+  await edit("password", "kept");
+  for (const pasted of ["two\nlines", "two\rlines", "two\u2028lines", "\nfirst", "twice\n\n"]) {
+    await paste(pasted);
+    assert.match(await see("Nothing was pasted"), /\|kept(\||$)/);
+    await paste("kept");
+    await until("the warning to go", async () => !(await send("look")).includes("Nothing was pasted"));
+  }
+  await save("Saved lines.");
+  assert.equal((await stored("lines")).data.password, "kept");
+}
+
+async function longValueWraps() {
+  await create("long value", { token: LONG_VALUE });
+  await act("click", "Show", "token");
+  await see(LONG_VALUE);
+  await seeEverything();
+}
+
+async function longKeyWraps() {
+  await create("long key", { [LONG_KEY]: LONG_VALUE, user: "ada" });
+  await seeEverything();
+  await act("click", "Show", LONG_KEY);
+  await see(LONG_VALUE);
+  await seeEverything();
+  await screenshot("long");
+  await edit(LONG_KEY, "short");
+  await seeEverything();
+  await screenshot("long-edit");
+  await save("Saved long key.");
+}
+
+async function focusScrollsIntoView() {
+  await create("tall", { certificate: LONG_VALUE.repeat(20), user: "ada" });
+  await act("click", "Show", "certificate");
+  await see(LONG_VALUE);
+  await focusOn("Hide certificate");
+  await until("the next row out of view", async () => (await send("clipped")).includes("Copy user"));
+  assert.doesNotMatch(await send("clipped"), /start of text certificate|Hide/);
+  await tabTo("Copy user");
+  await until("the focused button in view", async () => !(await send("clipped")).includes("Copy user"));
+}
+
+async function secondSpaceHides() {
+  await create("space", { password: "hidden-again" });
+  await act("copy", "unrelated");
+  await tabTo("Show password");
+  await press("SPACE");
+  await see("hidden-again|Hide");
+  await press("SPACE");
+  await focusOn("Show password");
+  assert.doesNotMatch(await send("look"), /hidden-again/);
+  assert.equal(await send("clipboard"), "unrelated");
+
+  // Ctrl+C can't copy a value that never has the focus.
+  await press("SPACE");
+  await see("hidden-again|Hide");
+  await press("SHIFT+TAB");
+  await focusOn("Edit");
+  await tabTo("Copy password");
+  await press("SPACE");
+  await see("Copied password.");
+  assert.equal(await send("clipboard"), "hidden-again");
+}
+
 async function serviceOutage() {
   backend.stopGateway();
   await act("select", "payments");
@@ -199,14 +335,65 @@ async function open(name) {
   await see(`|${name}|`);
 }
 
+async function create(name, data) {
+  await stored(name, data);
+  await act("click", "Reload");
+  await open(name);
+  await focusOn(`list ${name}`);
+}
+
 async function edit(key, value) {
   await act("click", "Edit");
   await act("type", key, value);
+  await focusOn(`field ${key}`);
 }
 
 async function save(message) {
   await act("click", "Save");
   await see(message);
+}
+
+async function press(...keys) {
+  for (const key of keys) await act("press", key);
+}
+
+/** Replaces the contents of the focused field. Wait for its effect before changing the clipboard again. */
+async function paste(text) {
+  await act("copy", encodeURIComponent(text));
+  await press("CONTROL+A", "CONTROL+V");
+}
+
+async function focusOn(widget) {
+  await until(`the focus on ${widget}`, async () => (await send("focus")) === widget);
+}
+
+async function tabTo(widget) {
+  await pressUntil("TAB", widget);
+}
+
+/** Presses a key that moves the focus or the selection, until it reaches `widget`. */
+async function pressUntil(key, widget) {
+  for (let presses = 0; presses < 40; presses++) {
+    const before = await settledFocus();
+    if (before === widget) return;
+    await press(key);
+    await until(`${key} to leave ${before}`, async () => (await settledFocus()) !== before);
+  }
+  assert.fail(`${key} doesn't reach ${widget}`);
+}
+
+/** Returns the focused widget. There is none while the focus moves. */
+async function settledFocus() {
+  let widget;
+  await until("a focused widget", async () => {
+    widget = await send("focus");
+    return widget !== "nothing";
+  });
+  return widget;
+}
+
+async function seeEverything() {
+  await until("all keys, values and buttons in view", async () => (await send("clipped")) === "");
 }
 
 /** Selects a secret with an expired token, and returns while the provider's response is held back. */

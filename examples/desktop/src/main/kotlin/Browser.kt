@@ -8,7 +8,6 @@ import javax.swing.JComponent
 import javax.swing.JList
 import javax.swing.JPanel
 import javax.swing.JScrollPane
-import javax.swing.JTextField
 import javax.swing.ListSelectionModel
 import javax.swing.UIManager
 
@@ -18,10 +17,11 @@ private val SELECTED = Color(0xD6E6FF)
 class Browser(private val window: Window, private val secrets: Secrets, private val account: JComponent) {
     private val page = JPanel(BorderLayout())
     private val details = JPanel(BorderLayout())
+    private var items = JList<Item>()
     private var loading: Job? = null
 
     fun showFolder(folder: Item): Unit = load {
-        val items = itemList { item -> if (item.isFolder) offerFolder(item) else showSecret(item) }
+        items = itemList { item -> if (item.isFolder) offerFolder(item) else showSecret(item) }
         val up = window.button("Up") { folder.parent?.let(::showFolder) }
         up.isEnabled = folder.parent != null
         val reload = window.button("Reload") { showFolder(folder) }
@@ -30,7 +30,7 @@ class Browser(private val window: Window, private val secrets: Secrets, private 
             add(details)
         }
         page.replace(section(row(up, reload, label(folder.path, "h3")), account, body))
-        window.show(page)
+        window.show(page, focus = items)
 
         val listed = secrets.list(folder)
         items.setListData(listed.toTypedArray())
@@ -59,11 +59,8 @@ class Browser(private val window: Window, private val secrets: Secrets, private 
     }
 
     private fun keyRow(key: String, read: suspend () -> String): List<JComponent> {
-        val value = JTextField(MASK, 12).apply {
-            isEditable = false
-            // Signing out clears only what the Copy button put on the clipboard, so Ctrl+C must not copy it.
-            isFocusable = false
-        }
+        // Signing out clears only what the Copy button put on the clipboard, so Ctrl+C must not copy the value.
+        val value = WrappedText(MASK).apply { border = UIManager.getBorder("TextField.border") }
         val show = window.button("Show") {
             val isMasked = text == "Show"
             value.text = if (isMasked) read() else MASK
@@ -73,7 +70,7 @@ class Browser(private val window: Window, private val secrets: Secrets, private 
             window.copy(read())
             window.tell("Copied $key.")
         }
-        return listOf(label(key), value, show, copy)
+        return listOf(wrappedLabel(key), value, show, copy)
     }
 
     /** Shows the result of [content] on the right, or a button to try again if it fails. */
@@ -81,6 +78,8 @@ class Browser(private val window: Window, private val secrets: Secrets, private 
         // Cancelling the coroutine cancels its request, so a slow response can't replace a newer one.
         loading?.cancel()
         details.replace(centered(label("Loading…")))
+        // The focused button may be gone now, and Swing would pass the focus to an unrelated one.
+        items.requestFocusInWindow()
         val retry = centered(window.button("Try again") { load(content) })
         loading = window.launch(onFailure = { details.replace(retry) }) { details.replace(content()) }
     }

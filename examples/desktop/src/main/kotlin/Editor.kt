@@ -1,6 +1,14 @@
 // The form that edits a secret. It keeps the user's input if saving fails.
 
+import java.awt.event.KeyEvent
+import javax.swing.JButton
+import javax.swing.JComponent
 import javax.swing.JPasswordField
+import javax.swing.KeyStroke
+
+private val LINE_BREAK = Regex("""\R""")
+private val FINAL_LINE_BREAK = Regex("""\R\z""")
+private val ESCAPE = KeyStroke.getKeyStroke(KeyEvent.VK_ESCAPE, 0)
 
 class Editor(
     private val window: Window,
@@ -8,6 +16,8 @@ class Editor(
     private val secret: Item,
     private val onClose: () -> Unit,
 ) {
+    private var isPasteRefused = false
+
     /** Shows the values of [opened], with the [unsaved] ones in their place. */
     fun show(opened: Snapshot, unsaved: Map<String, String> = emptyMap()) {
         val values = opened.values + unsaved
@@ -20,11 +30,30 @@ class Editor(
             val typed = fields.mapValues { String(it.value.password) }
             edited += typed.keys.filter { typed[it] != opened.values[it] }
             val changes = typed.filterKeys { it in edited }
-            whileDisabled(fields.values + cancel) { if (changes.isEmpty()) onClose() else save(opened, changes) }
+            whileLocked(fields.values, cancel) { if (changes.isEmpty()) onClose() else save(opened, changes) }
         }
-        val rows = values.keys.map { key -> listOf(label(key), fields[key] ?: label("Only single lines of text can be edited.")) }
-        window.show(section(label("Edit ${secret.title}", "h2"), row(cancel, save), table(rows)), save)
+        val rows = values.keys.map { key ->
+            listOf(wrappedLabel(key), fields[key] ?: wrappedLabel("Only single lines of text can be edited."))
+        }
+        val form = section(label("Edit ${secret.title}", "h2"), row(cancel, save), table(rows))
+        form.registerKeyboardAction({ cancel.doClick() }, ESCAPE, JComponent.WHEN_IN_FOCUSED_WINDOW)
+        window.show(form, save, focus = fields.values.firstOrNull() ?: cancel)
     }
+
+    private fun passwordField(value: String): JPasswordField = object : JPasswordField(value, 12) {
+        // Swing would turn each pasted line break into a space, which the mask hides.
+        override fun replaceSelection(content: String?) {
+            val line = content.orEmpty().replace(FINAL_LINE_BREAK, "")
+            if (LINE_BREAK in line) {
+                isPasteRefused = true
+                window.warn("Nothing was pasted: the text has more than one line. Copy only the value.")
+                return
+            }
+            if (isPasteRefused) window.tell("")
+            isPasteRefused = false
+            super.replaceSelection(line)
+        }
+    }.apply { putClientProperty("FlatLaf.style", "showRevealButton: true") }
 
     private suspend fun save(opened: Snapshot, changes: Map<String, String>) {
         window.tell("Saving…")
@@ -41,6 +70,14 @@ class Editor(
     }
 }
 
-private fun passwordField(value: String) = JPasswordField(value, 12).apply {
-    putClientProperty("FlatLaf.style", "showRevealButton: true")
+/** Prevents changes to the form during [action]. The fields stay enabled, because a disabled one would lose the focus. */
+private inline fun whileLocked(fields: Collection<JPasswordField>, cancel: JButton, action: () -> Unit) {
+    fields.forEach { it.isEditable = false }
+    cancel.isEnabled = false
+    try {
+        action()
+    } finally {
+        fields.forEach { it.isEditable = true }
+        cancel.isEnabled = true
+    }
 }

@@ -51,9 +51,11 @@ class Window {
     private val clipboard = frame.toolkit.systemClipboard
     private var copied: String? = null
 
-    fun show(page: JComponent, defaultButton: JButton? = null) {
+    /** Replaces the page. Enter clicks [defaultButton], and other keys go to [focus]. */
+    fun show(page: JComponent, defaultButton: JButton? = null, focus: JComponent? = defaultButton) {
         content.replace(page)
         frame.rootPane.defaultButton = defaultButton
+        focus?.requestFocusInWindow()
     }
 
     fun tell(message: String, color: Color = Color.DARK_GRAY) {
@@ -80,10 +82,12 @@ class Window {
 
     fun cancelActions() = scope.coroutineContext.cancelChildren()
 
-    /** Returns a button that is disabled while its [action] runs, so that a double click doesn't run it twice. */
+    /** Returns a button that ignores clicks while its [action] runs, so that a double click doesn't run it twice. */
     fun button(text: String, action: suspend JButton.() -> Unit): JButton {
         val button = JButton(text)
-        button.addActionListener { launch { whileDisabled(listOf(button)) { button.action() } } }
+        var running: Job? = null
+        // Disabling the button would move the focus, so a second Space on "Show" would click "Copy".
+        button.addActionListener { if (running?.isActive != true) running = launch { button.action() } }
         return button
     }
 
