@@ -28,7 +28,7 @@ public final class WatchSecret {
               Thread.currentThread().interrupt();
               return;
             }
-            try (Secret token = unchecked.read(uri + "#token", change.getVersion())) {
+            try (Secret token = unchecked.readAtLeast(uri + "#token", change.getVersion())) {
               System.out.println("reloading " + token.exposeString()); // prints reloading one
             }
             changeElsewhere(unchecked, change.getVersion());

@@ -67,7 +67,7 @@ class JavaTest {
         String uri = "openbao+kv2://secret/quickstart/java#token";
         client.write(uri, "old-value");
         long version = client.rotate(uri, "new-value").getNewVersion();
-        try (Secret token = client.withTimeout(20, TimeUnit.SECONDS).read(uri, version)) {
+        try (Secret token = client.withTimeout(20, TimeUnit.SECONDS).readAtLeast(uri, version)) {
             return token.exposeString();
         }
     }
@@ -86,6 +86,18 @@ class JavaTest {
             assertEquals(4, client.rotateWith(URI + "#token", rotation).getNewVersion());
             assertEquals(4, client.rotateWith(URI + "#token", resumed).getNewVersion());
         }
+    }
+
+    @Test
+    void readAtLeastReturnsTheLatestVersion() throws Exception {
+        client.write(URI + "#token", "one");
+        client.write(URI + "#token", "two");
+        assertEquals("two", client.readAtLeast(URI + "#token", 1).exposeString());
+        assertEquals(2, client.unchecked().readAtLeast(URI, 2).getVersion());
+        assertEquals("two", client.read(URI + "#token", 1).exposeString());
+        assertEquals("one", client.read(URI + "?version=1#token").exposeString());
+        assertEquals("STALE_READ", assertThrows(BaokitException.class, () -> client.readAtLeast(URI, 3)).getCode());
+        assertEquals("INVALID_VERSION", assertThrows(BadValueException.class, () -> client.readAtLeast(URI, -1)).getCode());
     }
 
     @Test

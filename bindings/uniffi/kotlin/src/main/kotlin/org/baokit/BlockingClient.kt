@@ -30,15 +30,33 @@ public class BlockingClient private constructor(@get:JvmSynthetic internal val c
     /** Returns a view whose calls throw only unchecked exceptions, for lambdas and streams. Closing either closes both. */
     public fun unchecked(): UncheckedClient = UncheckedClient(this)
 
-    /** Reads a secret, or one key of it if the URI has a fragment. Fails with `STALE_READ` if it is older than [minVersion]. */
+    /**
+     * Reads a secret, or one key of it if the URI has a fragment.
+     *
+     * [minVersion] doesn't select a version: it is a lower bound, which [readAtLeast] states more clearly. To read one
+     * version, put it in the URI, as in `openbao+kv2://secret/app?version=1`.
+     */
     @JvmOverloads
     @Throws(BaokitException::class, InterruptedException::class)
     public fun read(uri: String, minVersion: Long = 0): Secret = read(uri, minVersion, strong = false)
 
-    /** Reads like the other overloads. With [strong], the leader proves that the result is current. See [Client.read]. */
+    /**
+     * Reads like the other overloads. With [strong], the leader proves that the result is current. See [Client.read].
+     *
+     * [minVersion] is a lower bound, as in [readAtLeast], and 0 sets none. To read one version, put `?version=` in the URI.
+     */
     @Throws(BaokitException::class, InterruptedException::class)
     public fun read(uri: String, minVersion: Long, strong: Boolean): Secret =
         blocking { client.read(uri, version(minVersion), timeout, strong) }
+
+    /**
+     * Reads the latest version of a secret, or one key of it, and fails with `STALE_READ` if that is older than [minVersion].
+     * Pass the version from a write or a watch, so that no cache or lagging node returns an older one.
+     *
+     * To read one version, call [read] with `?version=` in the URI.
+     */
+    @Throws(BaokitException::class, InterruptedException::class)
+    public fun readAtLeast(uri: String, minVersion: Long): Secret = read(uri, minVersion, strong = false)
 
     /** Reads several secrets or keys concurrently, with one request per secret. Returns one result per URI, in order. */
     @Throws(BaokitException::class, InterruptedException::class)
