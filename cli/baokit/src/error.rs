@@ -79,6 +79,10 @@ impl Error {
         self.exit_code == UNAVAILABLE
     }
 
+    pub fn is_indeterminate(&self) -> bool {
+        self.exit_code == INDETERMINATE
+    }
+
     pub fn is_rejected_login(&self) -> bool {
         self.code == Some(Code::AuthenticationFailed)
     }

@@ -74,8 +74,9 @@ pub async fn search(client: &Client, folder: &str, text: &str, format: Format) -
     }
     if !found.is_complete {
         let rule = client.settings().admit_prefix(folder)?.prefix().detailed_metadata_rule();
-        let advice = format!("search a smaller folder, or grant list on {rule}, which needs OpenBao 2.2 or later");
-        return Err(Error::new(FAILURE, format!("the search is incomplete: {advice}")));
+        let advice = "check that the policy denies no metadata in the folder";
+        let needs = format!("over 1,000 secrets also need list on {rule}, and OpenBao 2.2 or later");
+        return Err(Error::new(FAILURE, format!("the search is incomplete: {advice}; {needs}")));
     }
     Ok(())
 }

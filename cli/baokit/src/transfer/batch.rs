@@ -4,7 +4,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 
 use super::CONCURRENCY;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::output::note;
 
 /// Runs tasks that change nothing, and returns their results in order. The first failure cancels the others.
@@ -25,7 +25,7 @@ pub async fn apply(
     let bar = progress_bar(action, total);
     let mut running = stream::FuturesUnordered::new();
     let mut applied = 0;
-    let mut errors = Vec::new();
+    let mut errors = Vec::<Error>::new();
     loop {
         if errors.is_empty() {
             running.extend(changes.by_ref().take(CONCURRENCY - running.len()));
@@ -38,8 +38,13 @@ pub async fn apply(
         bar.inc(1);
     }
     bar.finish_and_clear();
+    let unconfirmed = match errors.iter().filter(|error| error.is_indeterminate()).count() {
+        0 => String::new(),
+        count => format!(", and perhaps {count} more"),
+    };
     let Some(last) = errors.pop() else { return Ok(()) };
-    note(format_args!("stopped after {} {applied} of {total} secrets; a rerun skips those", action.to_lowercase()));
+    let action = action.to_lowercase();
+    note(format_args!("stopped after {action} {applied} of {total} secrets{unconfirmed}; a rerun skips those"));
     errors.iter().for_each(note);
     Err(last)
 }

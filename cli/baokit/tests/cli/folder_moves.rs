@@ -115,6 +115,31 @@ fn copy_that_is_deleted_at_any_request_is_noticed() {
 }
 
 #[test]
+fn copy_succeeds_although_its_source_is_written_meanwhile() {
+    let real = Real::new();
+    let proxy = Proxy::start(&real);
+    real.put("old/db", json!({"password": "first"}));
+    let server = real.server.address();
+    let write = move || drop(api(server, "POST", "secret/data/old/db", json!({"data": {"password": "second"}})));
+    proxy.reset(Hook::once(|_, target| target.contains("/new/db"), write));
+    proxy.carry(real.command(&["copy", "-r", "secret/old/", "secret/new/"])).finish().success();
+    assert_eq!([&real.get("old/db")["password"], &real.get("new/db")["password"]], ["second", "first"]);
+}
+
+#[test]
+fn copy_only_warns_if_the_expiry_of_its_copies_can_not_be_read() {
+    let real = Real::new();
+    let proxy = Proxy::start(&real);
+    real.put("old/db", json!({"password": "marker"}));
+    let copy = |to| proxy.carry(real.command(&["copy", "-r", "secret/old/", to])).finish();
+    copy("secret/counted/").success();
+    let (last, server) = (proxy.count(), real.server.address());
+    let unmount = move || drop(api(server, "DELETE", "sys/mounts/secret", Value::Null));
+    proxy.reset(Hook::once(move |number, _| number == last, unmount));
+    copy("secret/new/").warning("couldn't check whether the copies expire");
+}
+
+#[test]
 fn one_of_two_opposite_moves_fails_and_its_advice_restores_the_secrets() {
     let real = Real::new();
     let proxy = Proxy::start(&real);

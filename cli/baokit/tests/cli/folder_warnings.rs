@@ -126,6 +126,20 @@ fn value_that_is_destroyed_while_the_prompt_is_open_is_not_moved() {
 }
 
 #[test]
+fn value_that_expires_while_the_prompt_is_open_is_not_moved() {
+    let real = Real::new();
+    real.post("secret/metadata/old/db", json!({"delete_version_after": "10s"}));
+    real.put("old/db", value());
+    let mut terminal = real.command(&["move", "-r", "secret/old/", "secret/new/"]).on_terminal();
+    terminal.wait_for("[y/N]");
+    wait_until("the source has expired", || real.get("old/db").is_null());
+    terminal.type_keys("y\n");
+    let outcome = terminal.wait();
+    assert!(outcome.status.code() == Some(1) && outcome.stdout.contains("old/db has expired"), "{outcome:?}");
+    assert_eq!(real.metadata("new/db"), Value::Null);
+}
+
+#[test]
 fn changed_expiry_is_a_warning_also_for_an_equal_copy() {
     let real = Real::new();
     real.post("sys/mounts/brief", json!({"type": "kv-v2"}));
@@ -141,7 +155,7 @@ fn changed_expiry_is_a_warning_also_for_an_equal_copy() {
         ("secret/daily/ brief/b/", "1 copy (openbao+kv2://brief/b/db) will expire earlier"),
         ("brief/app/ secret/c/", "1 copy (openbao+kv2://secret/c/db) will never expire"),
     ] {
-        for command in ["copy -r", "copy -r", "move -r --yes"] {
+        for command in ["copy -r", "copy -r", "move -r --dry-run", "move -r --yes"] {
             run(&real, &format!("{command} {folders}")).warning(warning);
         }
     }

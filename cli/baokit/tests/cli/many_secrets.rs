@@ -63,6 +63,18 @@ fn timeout_that_is_set_covers_the_whole_search() {
     command.env("OPENBAO_TIMEOUT", "1").finish().failure(5, "DEADLINE_EXCEEDED");
 }
 
+#[test]
+#[ignore = "takes over 30 s; the suite cli-large runs it"]
+fn default_timeout_applies_to_each_page() {
+    let real = Real::new();
+    let proxy = Proxy::start(&real);
+    (0..70).for_each(|index| real.put(&format!("app/{index}/db"), json!({})));
+    let delay = |_, _: &str| thread::sleep(Duration::from_millis(500));
+    proxy.reset(Hook::Before(Box::new(delay)));
+    let found = proxy.carry(real.command(&["search", "secret/app/"])).finish().success();
+    assert_eq!(found.lines().count(), 70);
+}
+
 fn fill(real: &Real, count: usize) {
     for index in 0..count {
         let path = format!("app/{}/{index}", index / PER_FOLDER);

@@ -7,7 +7,7 @@ use super::snapshot::Snapshot;
 use super::{Folder, Mode, count, expiry, metadata, reject_rotations, require_none};
 use crate::base::{Base, FOR_CHANGE};
 use crate::difference::Difference;
-use crate::error::{Error, Result, is_missing};
+use crate::error::{Error, FAILURE, Result, is_missing};
 use crate::operations::write::Transfer;
 use crate::output::{self, note};
 use crate::transfer::{Step, batch};
@@ -108,17 +108,16 @@ impl<'a> Plan<'a> {
         for SecretCopy { uri, .. } in self.copies.iter().filter(|copy| copy.has_other_metadata()) {
             log::warn!("{uri} keeps its own settings and custom metadata, which differ from the source's");
         }
+        let equal = self.copies.iter().filter(|copy| copy.write.is_none());
+        expiry::warn_of_changes(equal.filter_map(|copy| Some((copy.source, copy.existing.as_ref()?))));
         Ok(())
     }
 
     pub async fn apply(self, client: &Client, purpose: Purpose) -> Result<()> {
-        let pairs = self.pairs();
+        let written = self.copies.iter().filter(|copy| copy.write.is_some());
+        let written: Vec<_> = written.map(|copy| (copy.source, copy.uri.clone())).collect();
         batch::apply("Copying", self.copies.into_iter().map(|copy| copy.apply(client, purpose))).await?;
-        let reads = pairs.iter().map(|(_, uri)| Snapshot::read(client, uri.clone(), FOR_CHANGE));
-        let copies = batch::read("Checking", reads).await?;
-        expiry::warn_of_changes(
-            pairs.iter().zip(&copies).filter_map(|((source, _), copy)| Some((*source, copy.as_ref()?))),
-        );
+        expiry::check_written(client, &written).await;
         Ok(())
     }
 }
@@ -165,6 +164,13 @@ impl<'a> SecretCopy<'a> {
         // others write to the folder.
         if purpose == Purpose::Move && self.write.is_some() {
             self.source.recheck().await?;
+            // An expiry doesn't change the metadata.
+            if !self.source.is_live().await? {
+                return Err(Error::new(
+                    FAILURE,
+                    format!("{} has expired meanwhile: repeat the command", self.source.uri),
+                ));
+            }
         }
         match (&self.existing, &self.write) {
             // The metadata goes first. A rerun counts equal data as done, and `delete_version_after` applies only to

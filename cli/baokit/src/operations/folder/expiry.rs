@@ -3,8 +3,23 @@
 //! A mount's `delete_version_after` causes that. It is in no secret's metadata, and a narrow token can't read the
 //! mount's configuration, so this compares the versions' deletion times.
 
+use baokit::{Client, SecretUri};
+
 use super::snapshot::{Snapshot, deletion_time};
+use crate::base::FOR_CHANGE;
 use crate::difference;
+use crate::transfer::batch;
+
+/// Reads the metadata of new copies, and warns of changes. The copies are complete, so a failed read only warns too.
+pub async fn check_written(client: &Client, pairs: &[(&Snapshot<'_>, SecretUri)]) {
+    let reads = pairs.iter().map(|(_, uri)| Snapshot::read(client, uri.clone(), FOR_CHANGE));
+    match batch::read("Checking", reads).await {
+        Ok(copies) => {
+            warn_of_changes(pairs.iter().zip(&copies).filter_map(|((source, _), copy)| Some((*source, copy.as_ref()?))))
+        }
+        Err(error) => log::warn!("couldn't check whether the copies expire like their sources: {error}"),
+    }
+}
 
 /// `pairs` are sources with their copies.
 pub fn warn_of_changes<'a>(pairs: impl Iterator<Item = (&'a Snapshot<'a>, &'a Snapshot<'a>)>) {

@@ -3,6 +3,8 @@
 //! A move copies everything before it deletes anything, deletes a source only while its copy is live, and never purges.
 //! Someone else can still delete a copy just after that check, so the move checks again at the end.
 
+use std::time::SystemTime;
+
 use baokit::{Client, ReadOptions, SecretUri};
 
 use super::copy::{Plan, Purpose, destination, parse};
@@ -40,14 +42,16 @@ pub async fn move_to(client: &Client, arguments: &Transfer, mode: Mode<'_>) -> R
     }
 
     plan.apply(client, Purpose::Move).await?;
+    let began = SystemTime::now();
     let deletions = pairs.iter().map(|(source, copy)| delete_source(client, source, copy));
     let deleted = batch::apply("Deleting", deletions).await;
     // An opposite move stops this one early, but may already have deleted the copies of deleted sources.
-    match (deleted, require_no_loss(&from, &pairs).await) {
+    match (deleted, require_no_loss(&from, &pairs, began).await) {
         (Ok(()), checked) => checked?,
         (Err(error), Err(other)) => return Err(error.and(other)),
         (Err(error), Ok(())) => {
-            note(format_args!("every secret was already copied to {}", to.uri()));
+            let advice = "if a source was written since, the rerun needs --overwrite";
+            note(format_args!("every secret was already copied to {}, where it stays; {advice}", to.uri()));
             return Err(error);
         }
     }
@@ -103,8 +107,8 @@ async fn delete_source(client: &Client, source: &Snapshot<'_>, copy: &SecretUri)
     source.delete().await
 }
 
-/// Fails if neither a source nor its copy is live.
-async fn require_no_loss(from: &Folder<'_>, pairs: &[(&Snapshot<'_>, SecretUri)]) -> Result<()> {
+/// Fails if neither a source nor its copy is live. The move deleted its first source after `began`.
+async fn require_no_loss(from: &Folder<'_>, pairs: &[(&Snapshot<'_>, SecretUri)], began: SystemTime) -> Result<()> {
     let find_lost = async |source: &Snapshot<'_>, copy: &SecretUri| {
         let client = from.client;
         let is_kept = is_live(client, copy, FOR_CHANGE).await? || is_live(client, &source.uri, FOR_CHANGE).await?;
@@ -112,7 +116,12 @@ async fn require_no_loss(from: &Folder<'_>, pairs: &[(&Snapshot<'_>, SecretUri)]
     };
     let lost = batch::read("Checking", pairs.iter().map(|(source, copy)| find_lost(source, copy))).await?;
     let lost: Vec<_> = lost.into_iter().flatten().collect();
-    let advice =
-        format!("stop any other move, and restore the source with `baokit undelete -r {} --within 10m`", from.uri());
+    // A fixed duration would be too short when the message is read later, or would restore a leaked secret.
+    let advice = format!(
+        "stop any other move, and restore the source with `baokit undelete -r {} --within DURATION`, reaching back \
+         only to {}; try it with --dry-run first",
+        from.uri(),
+        humantime::format_rfc3339_seconds(began),
+    );
     require_none(&lost, "neither the source nor the copy is live for", &advice)
 }
