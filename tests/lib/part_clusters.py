@@ -47,13 +47,14 @@ def chaos_long(part: Part) -> None:
 
 
 def facts(part: Part) -> None:
-    """the simulator's server facts on real clusters of three versions; strong reads on 2.6 behind a load balancer"""
+    """the simulator's server facts on real clusters of three versions; strong reads on 2.6; revocation through a standby"""
     folders = [part_flow.debug_package(), ROOT / "tests" / "lib", ROOT / "tests" / "overload"]
     env = {"PYTHONPATH": os.pathsep.join(map(str, folders))}
     for version in ["2.6.1", "2.6.2", "2.7.2"]:
         part.check(f"the facts hold on {version}", [sys.executable, "-B", "tests/facts/check_table.py", version], env=env)
     for version in ["2.6.1", "2.6.2"]:
         part.check(f"strong reads on {version}", [sys.executable, "-B", "tests/facts/strong_reads.py", version], env=env)
+    part.check("a new token is revoked through a standby", [sys.executable, "-B", "tests/facts/revocation.py"], env=env)
 
 
 def changes(part: Part) -> None:

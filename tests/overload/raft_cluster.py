@@ -63,7 +63,7 @@ listen openbao
 
 
 class Node:
-    def __init__(self, stack: ExitStack, folder: Path, bao: Path, *, is_alone: bool) -> None:
+    def __init__(self, stack: ExitStack, folder: Path, bao: Path, *, is_alone: bool, settings: str = "") -> None:
         self.address = f"127.0.0.1:{free_port()}"
         self.url = f"http://{self.address}"
         folder.mkdir()
@@ -74,7 +74,7 @@ class Node:
         multiplier = 1 if is_alone else 5
         cluster_address = f"127.0.0.1:{free_port()}"
         text = NODE.format(address=self.address, cluster_address=cluster_address, folder=folder, multiplier=multiplier)
-        config.write_text(text)
+        config.write_text(settings + text)
         # Ubuntu lets strace attach only to its own children, or to a process that has named one of its ancestors.
         allow_strace = partial(ctypes.CDLL(None).prctl, PR_SET_PTRACER, ctypes.c_ulong(os.getpid()), 0, 0, 0)
         with log.open("a") as errors:
@@ -92,13 +92,14 @@ class Node:
 
 
 class Cluster:
-    """Runs until `stack` closes. Clients connect to `url`."""
+    """Runs until `stack` closes. Clients connect to `url`. `settings` is added to each node's configuration."""
 
-    def __init__(self, stack: ExitStack, *, has_balancer: bool, bao: Path = servers.BAO) -> None:
+    def __init__(self, stack: ExitStack, *, has_balancer: bool, bao: Path = servers.BAO, settings: str = "") -> None:
         self.has_balancer = has_balancer
         self._folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         count = 3 if has_balancer else 1
-        self.nodes = [Node(stack, self._folder / f"node-{number}", bao, is_alone=count == 1) for number in range(count)]
+        folders = [self._folder / f"node-{number}" for number in range(count)]
+        self.nodes = [Node(stack, folder, bao, is_alone=count == 1, settings=settings) for folder in folders]
         first, *standbys = self.nodes
         keys = first.request("sys/init", {"secret_shares": 1, "secret_threshold": 1})
         self.root_token = str(keys["root_token"])

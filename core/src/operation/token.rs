@@ -10,6 +10,7 @@ use crate::call::auth::{Renewal, TokenInfo, is_token_replaced};
 use crate::call::{self, Call};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
+use crate::route::{LeaderAccess, Route};
 
 /// How long `check_login` keeps reporting a failed login that it can't retry itself. After this time the check
 /// succeeds, so that a real request can attempt the login.
@@ -219,9 +220,11 @@ impl<H: Host> Client<H> {
 impl<H: Host> Operation<'_, H> {
     /// Loads the token from its file or function, and revokes it unless the server receives another one in its place.
     async fn load_and_revoke_token(&self) -> Result<()> {
+        // A rejected token is dropped, so this lookup can't be repeated as in `run_with_token`.
+        self.discover_leader_access().await?;
         // Like any request, the lookup loads the token, or waits for a call that is loading it.
         let lookup = self.client.in_login_namespace(call::auth::lookup_token_id());
-        let shown = self.run(lookup).await.map_err(|error| match error.code() {
+        let shown = self.run_at_leader(lookup).await.map_err(|error| match error.code() {
             Code::PermissionDenied => {
                 error.with_advice("grant read on auth/token/lookup-self, then revoke the token with a new client")
             }
@@ -240,8 +243,7 @@ impl<H: Host> Operation<'_, H> {
 
     async fn revoke_token(&self, token: Arc<SecretString>, kind: RevocationReason) -> Result<()> {
         if kind == RevocationReason::OwnLogin {
-            let lookup = self.client.in_login_namespace(call::auth::lookup_self()).with_token(token.clone());
-            let seen = self.run(lookup).await?;
+            let seen = self.run_with_token(call::auth::lookup_self, &token).await?;
             let accessor = self.with_session(|session| session.tokens.accessor().map(str::to_owned));
             // A batch token has no accessor, and can't be revoked.
             if seen.is_batch && accessor.as_deref().is_none_or(|own| own == seen.accessor()) {
@@ -251,7 +253,27 @@ impl<H: Host> Operation<'_, H> {
                 return Err(replaced_token_error());
             }
         }
-        self.run(self.client.in_login_namespace(call::auth::revoke_self()).with_token(token)).await
+        self.run_with_token(call::auth::revoke_self, &token).await
+    }
+
+    /// Sends a call with `token`, and repeats it at the leader if the token is rejected. A standby also rejects a new
+    /// token that hasn't reached it yet, which would otherwise count as revoked.
+    async fn run_with_token<T>(&self, build: fn() -> Call<T>, token: &Arc<SecretString>) -> Result<T> {
+        let call = || self.client.in_login_namespace(build()).with_token(token.clone());
+        let rejection = match self.run(call()).await {
+            Err(error) if error.code() == Code::AuthenticationFailed => error,
+            result => return result,
+        };
+        match self.discover_leader_access().await? {
+            LeaderAccess::AnyNode => Err(rejection),
+            _ => self.run_at_leader(call()).await,
+        }
+    }
+
+    /// Like [`Self::run`], for a call that is safe to repeat, and whose response must come from the leader.
+    async fn run_at_leader<T>(&self, call: Call<T>) -> Result<T> {
+        let (response, run) = self.send_read(&call.spec, Route::Leader, None).await?;
+        call.parse(response).map_err(|error| self.annotate_error(&run, error))
     }
 }
 
