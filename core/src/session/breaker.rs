@@ -27,7 +27,7 @@ pub(crate) const LONG_OUTAGE_PAUSE: Duration = Duration::from_secs(3);
 /// A long pause ends this much before a call's deadline, so that the call can make a last attempt.
 pub(crate) const LAST_ATTEMPT_TIME: Duration = Duration::from_millis(500);
 
-/// After this long without a probe, the outage may have ended unnoticed. The next failure may then be a new election.
+/// After this long without a probe, an open circuit expires, because the outage may have ended unnoticed.
 const MAX_PROBE_GAP: Duration = Duration::from_secs(60);
 
 /// Whether a request may be sent.
@@ -63,8 +63,7 @@ impl Outage {
     }
 
     fn record_probe(&mut self, now: Duration) {
-        let is_same_outage = now.saturating_sub(self.probed_at) < MAX_PROBE_GAP;
-        self.probes = if is_same_outage { self.probes.saturating_add(1) } else { 1 };
+        self.probes = self.probes.saturating_add(1);
         self.probed_at = now;
     }
 }
@@ -90,6 +89,10 @@ impl CircuitBreaker {
 
     /// Decides whether a request may be sent now. The pause of a long outage holds it back until `latest` at most.
     pub fn admit(&mut self, needs: NodeRequirement, now: Duration, latest: Duration, platform: Platform) -> Admission {
+        for outage in [&mut self.any_node, &mut self.leader] {
+            // No call waits for such an outage to end: it would have sent a probe.
+            outage.take_if(|outage| now.saturating_sub(outage.probed_at) >= MAX_PROBE_GAP);
+        }
         let are_both_open = self.any_node.is_some() && self.leader.is_some();
         // If both circuits are open, alternate their probes, so that neither starves.
         let pause = if are_both_open && self.last_probe == Some(needs) { PROBE_INTERVAL } else { Duration::ZERO };
@@ -218,11 +221,13 @@ mod tests {
     }
 
     #[test]
-    fn probes_slow_down_after_an_election_and_speed_up_after_a_gap() {
+    fn probes_slow_down_after_an_election_and_the_circuit_expires_after_a_gap() {
         let mut breaker = CircuitBreaker::default();
         breaker.open_after_failure(NodeRequirement::Leader, Duration::ZERO, 1, sealed());
-        let counts = [0, 20, 40, 600].map(|start| probes(&mut breaker, start * SECOND, &[NodeRequirement::Leader]));
-        assert_eq!(counts, [[40], [15], [7], [40]]);
+        let counts = [0, 20, 40, 110].map(|start| probes(&mut breaker, start * SECOND, &[NodeRequirement::Leader]));
+        assert_eq!(counts, [[40], [15], [7], [7]]);
+        let admission = breaker.admit(NodeRequirement::Leader, 190 * SECOND, Duration::MAX, Platform::default());
+        assert!(matches!(admission, Admission::Send) && breaker.outage_cause(NodeRequirement::Leader).is_none());
     }
 
     #[test]
