@@ -633,15 +633,11 @@ test("a function returns the token, once for all calls, and again when a server 
   }
 });
 
-test("a function that hangs ends with its call, and is called again after 15 seconds", async (t) => {
-  const now = performance.now.bind(performance);
-  let skipped = 0;
-  t.mock.method(performance, "now", () => now() + skipped);
+test("a function that hangs ends with its call, and the next call calls it again", async () => {
   let called = 0;
   const token = () => ((called += 1) % 2 ? new Promise(() => {}) : "root");
   const { client } = fresh({ token });
   assert.equal(await code(() => client.write(URI, {}, { timeout: 0.05 })), "DEADLINE_EXCEEDED");
-  skipped += 15_000;
   assert.equal((await client.write(URI, {})).newVersion, 1);
   const { client: other } = fresh({ token });
   const controller = new AbortController();
@@ -649,7 +645,6 @@ test("a function that hangs ends with its call, and is called again after 15 sec
   controller.abort(new Error("enough"));
   await assert.rejects(call, { message: "enough" });
   called = 1;
-  skipped += 15_000;
   assert.equal((await other.write(URI, {})).newVersion, 1);
 });
 

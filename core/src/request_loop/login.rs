@@ -211,11 +211,13 @@ impl LoginState {
         }
     }
 
-    /// Returns `true` if the login failed because of the deadline rather than a server response.
-    pub fn has_expired(&self, now: Duration) -> bool {
+    /// Returns `true` if the login failed with `error` because of the deadline rather than a server response.
+    pub fn has_expired(&self, now: Duration, error: &Error) -> bool {
         match &self.stage {
             Stage::Requesting(_, request) => request.has_expired,
-            Stage::FetchingIndex(..) | Stage::Loading => now >= self.deadline,
+            Stage::FetchingIndex(..) => now >= self.deadline,
+            // A host's timer can fire before its clock has reached the deadline, as in Node.
+            Stage::Loading => now >= self.deadline || error.code() == Code::DeadlineExceeded,
         }
     }
 

@@ -185,7 +185,7 @@ impl CallState {
         let error = crate::login::refusal::explain_bare_denial(&session.tokens.login.method, error);
         let error = session.tokens.backoff.explain(now, error);
         // A rejection applies to all waiters. A timeout doesn't: a waiter with a later deadline may still succeed.
-        let cutoff = if login.has_expired(now) {
+        let cutoff = if login.has_expired(now, &error) {
             self.request.deadline.saturating_add(grace_period(now.saturating_sub(login.began.monotonic)))
         } else {
             Duration::MAX
