@@ -51,7 +51,7 @@ def extension(folder: str, options: list[str]) -> str:
 def postprocess(text: str) -> str:
     """Adds missing imports to pyo3's output, and removes methods that every object has."""
     text = re.sub(r'(: |-> )"([^"]+)"', r"\1\2", text)
-    text = re.sub(r"    def __(eq|hash|ne|reduce_ex|repr)__.*\n", "", text)
+    text = re.sub(r"    def __(bool|eq|hash|ne|reduce_ex|repr)__.*\n", "", text)
     # These arguments exist only to be rejected with a helpful message.
     text = re.sub(r"\*positional[^,]*, ", "", text)
     coroutine = r"def (\w+\(.*\btimeout: .*\)|(?:__aenter__|__aexit__|refresh|write_pem)\(.*\)) -> Coroutine\[Any, Any, (.*)\]:"

@@ -1,142 +1,22 @@
-//! Converts JSON between Python and Rust, and defines `SecretValue` and `Secret`.
+//! `SecretValue` and `Secret`, and the conversion of their JSON between Python and Rust.
+
+mod from_json;
+mod to_json;
 
 use std::collections::BTreeMap;
 
-use baokit::Code;
 use baokit_core::TestPlaceholder;
 use pyo3::exceptions::{PyRuntimeWarning, PyTypeError};
 use pyo3::inspect::PyStaticExpr;
 use pyo3::prelude::*;
-use pyo3::sync::PyOnceLock;
-use pyo3::types::{PyBool, PyByteArray, PyBytes, PyDict, PyFloat, PyInt, PyList, PyString, PyTuple};
-use pyo3::{IntoPyObjectExt, type_hint_identifier};
-use serde_json::{Map, Number, Value};
+use pyo3::type_hint_identifier;
+use pyo3::types::{PyByteArray, PyBytes, PyDict, PyFloat, PyInt, PyList, PyString};
+use serde_json::Value;
 
-use crate::arguments::text;
-use crate::errors::{raise, wrong_type, wrong_value};
+pub use self::from_json::from_json;
+pub use self::to_json::{merge_patch, secret_value};
+use crate::errors::raise;
 use crate::run::ObjectResult;
-
-/// The recursion limit for Python values, since a list may contain itself. Core enforces a lower limit.
-const MAX_RECURSION: usize = 2 * baokit_core::MAX_DEPTH;
-
-/// What a `None` in an object means.
-#[derive(Clone, Copy, PartialEq)]
-enum Null {
-    IsStored,
-    RemovesKey,
-}
-
-/// Converts a Python value to JSON. Errors give the location, but never the value.
-pub fn secret_value(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<baokit::SecretValue> {
-    to_json(label, value, code, Null::IsStored, 0).map(baokit::SecretValue::from)
-}
-
-/// Like [`secret_value`], but omits each `None` that was never set in a pydantic model, which would remove its key.
-pub fn merge_patch(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<baokit::SecretValue> {
-    to_json(label, value, code, Null::RemovesKey, 0).map(baokit::SecretValue::from)
-}
-
-/// Uses one small stack frame per level, so that [`MAX_RECURSION`] levels fit in a thread's stack of 128 KiB.
-fn to_json(label: &str, value: &Bound<'_, PyAny>, code: Code, null: Null, depth: usize) -> PyResult<Value> {
-    if depth > MAX_RECURSION {
-        return Err(wrong_value(value.py(), "value", "it is nested too deeply or contains itself", code));
-    }
-    // Iterate over copies: mutation during a loop would panic. Copying runs no Python code.
-    if let Ok(map) = value.cast::<PyDict>() {
-        let mut object = Map::new();
-        for pair in map.items() {
-            let (key, item) = pair.extract::<(Bound<'_, PyAny>, Bound<'_, PyAny>)>()?;
-            let key = text(&format!("a key of {label}"), &key, code)?;
-            let item = to_json(&format!("{label}[{key:?}]"), &item, code, null, depth + 1)?;
-            object.insert(key, item);
-        }
-        return Ok(Value::Object(object));
-    }
-    if let Some(items) = array_items(value) {
-        let mut array = Vec::with_capacity(items.len());
-        for (index, item) in items.iter().enumerate() {
-            // A patch replaces an array as a whole, so its items remove no keys.
-            array.push(to_json(&format!("{label}[{index}]"), &item, code, Null::IsStored, depth + 1)?);
-        }
-        return Ok(Value::Array(array));
-    }
-    match leaf_to_json(label, value, code)? {
-        Some(json) => Ok(json),
-        None => to_json(label, &to_plain(label, value, code, null)?, code, null, depth + 1),
-    }
-}
-
-/// Returns the items of a list or a tuple.
-fn array_items<'py>(value: &Bound<'py, PyAny>) -> Option<Bound<'py, PyTuple>> {
-    match value.cast::<PyList>() {
-        Ok(list) => Some(list.to_tuple()),
-        Err(_) => value.cast::<PyTuple>().ok().cloned(),
-    }
-}
-
-/// Converts a scalar or a secret. Returns `None` for other types.
-// Inlining would add its variables to each frame of the recursion.
-#[inline(never)]
-fn leaf_to_json(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<Option<Value>> {
-    let py = value.py();
-    let json = if value.is_none() {
-        Value::Null
-    } else if value.is_instance_of::<PyString>() {
-        Value::String(text(label, value, code)?)
-    } else if let Ok(flag) = value.cast::<PyBool>() {
-        // Checked before int, which bool subclasses.
-        Value::Bool(flag.is_true())
-    } else if value.is_instance_of::<PyInt>() {
-        let number = value.extract::<i64>().map(Number::from).or_else(|_| value.extract::<u64>().map(Number::from));
-        Value::Number(
-            number.map_err(|_| wrong_value(py, label, "the integer doesn't fit in 64 bits: pass it as a str", code))?,
-        )
-    } else if let Ok(number) = value.cast::<PyFloat>() {
-        let number = Number::from_f64(number.value());
-        Value::Number(number.ok_or_else(|| wrong_value(py, label, "JSON can't hold NaN or infinity", code))?)
-    } else if let Ok(secret) = value.cast::<SecretValue>() {
-        // Lets callers copy a secret without exposing it.
-        secret.get().value.expose().clone()
-    } else {
-        return Ok(None);
-    };
-    Ok(Some(json))
-}
-
-/// Converts the top level of another type, such as a pydantic model, to a built-in one.
-fn to_plain<'py>(label: &str, value: &Bound<'py, PyAny>, code: Code, null: Null) -> PyResult<Bound<'py, PyAny>> {
-    static PLAIN: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
-    let plain = PLAIN.import(value.py(), "baokit._values", "plain")?.call1((value, null == Null::RemovesKey))?;
-    if plain.is_none() {
-        return Err(wrong_type(label, "str, int, float, bool, None, dict or list", value, code));
-    }
-    Ok(plain)
-}
-
-/// Converts JSON to plain Python values.
-pub fn from_json<'py>(py: Python<'py>, value: &Value) -> PyResult<Bound<'py, PyAny>> {
-    match value {
-        Value::Null => Ok(py.None().into_bound(py)),
-        Value::Bool(flag) => flag.into_bound_py_any(py),
-        Value::String(text) => text.into_bound_py_any(py),
-        Value::Number(number) => match (number.as_i64(), number.as_u64()) {
-            (Some(number), _) => number.into_bound_py_any(py),
-            (_, Some(number)) => number.into_bound_py_any(py),
-            _ => number.as_f64().into_bound_py_any(py),
-        },
-        Value::Array(items) => {
-            let items = items.iter().map(|item| from_json(py, item)).collect::<PyResult<Vec<_>>>()?;
-            items.into_bound_py_any(py)
-        }
-        Value::Object(map) => {
-            let dict = PyDict::new(py);
-            for (key, item) in map {
-                dict.set_item(key, from_json(py, item)?)?;
-            }
-            Ok(dict.into_any())
-        }
-    }
-}
 
 /// A secret JSON value. Only expose() and expose_str() return it; printing shows [redacted].
 #[pyclass(module = "baokit", frozen, subclass, mapping)]
@@ -185,6 +65,22 @@ impl SecretValue {
     // Warn, because secrets compare by identity, so `assert secret != "old"` would always pass.
     fn __eq__(this: &Bound<'_, Self>, other: &Bound<'_, PyAny>) -> PyResult<Py<PyAny>> {
         compare_with_warning(this.as_any(), other)
+    }
+
+    // Warn, because `if client.read("…#debug"):` would otherwise silently ignore a stored `false`.
+    fn __bool__(&self, py: Python<'_>) -> PyResult<bool> {
+        let looks_false = match self.value.expose() {
+            Value::Null => true,
+            Value::Bool(flag) => !flag,
+            Value::String(text) => text.is_empty(),
+            Value::Number(number) => number.as_f64() == Some(0.0),
+            Value::Array(_) | Value::Object(_) => false,
+        };
+        if looks_false {
+            let message = c"a secret is always true, whatever its value: test the result of expose()";
+            PyErr::warn(py, &py.get_type::<PyRuntimeWarning>(), message, 1)?;
+        }
+        Ok(true)
     }
 
     // Python removes the default hash from a class that defines __eq__.

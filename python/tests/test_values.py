@@ -5,6 +5,7 @@ from __future__ import annotations
 import gc
 import subprocess
 import sys
+import warnings
 from collections import UserDict
 from dataclasses import dataclass
 from types import MappingProxyType
@@ -85,8 +86,7 @@ def write():
         except ValueError as error:
             print(error.code)
 
-# The tests' unoptimised build has much larger frames than the wheel, which needs 128 KiB.
-threading.stack_size(1024 * 1024)
+threading.stack_size(128 * 1024)
 threading.Thread(target=write).start()
 """
 
@@ -94,6 +94,17 @@ threading.Thread(target=write).start()
 def test_value_that_contains_itself_does_not_overflow_a_small_stack() -> None:
     result = subprocess.run([sys.executable, "-c", WRITE_CYCLES], capture_output=True, text=True, timeout=60, check=False)
     assert (result.returncode, result.stdout.split()) == (0, ["INVALID_VALUE"] * 2), result.stderr
+
+
+@pytest.mark.parametrize("value", [False, "", 0, 0.0, None, True, "false", 1, [], {}])
+def test_secret_is_true_and_warns_if_its_value_is_a_false_scalar(client: Client, value: object) -> None:
+    client.write(URI, {"debug": value})
+    secret = client.read(f"{URI}#debug")
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("always")
+        assert secret
+    expected = [] if value or isinstance(value, list | dict) else [RuntimeWarning]
+    assert [warning.category for warning in caught] == expected
 
 
 def test_formatted_secret_is_written_with_one_warning(client: Client, caplog: pytest.LogCaptureFixture) -> None:

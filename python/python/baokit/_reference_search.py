@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import builtins
 import logging
 from collections import deque
 from collections.abc import MutableMapping
@@ -13,6 +14,8 @@ from urllib.parse import unquote
 from ._baokit import _classify, _is_own_setting
 
 _LOG = logging.getLogger("baokit")
+# Python 3.15 adds `frozendict`, which isn't a subclass of `dict`.
+_FROZEN_DICT: type = getattr(builtins, "frozendict", dict)
 _MAX_DEPTH, _MAX_VALUES = 64, 1_000_000
 # How much of a `bytes` value is searched.
 _MAX_BYTES = 65_536
@@ -100,7 +103,7 @@ class Search:
                 pending.append(value[:_MAX_BYTES].decode(errors="replace"))
             elif issubclass(kind, list | tuple | set | frozenset | deque):
                 pending += value
-            elif issubclass(kind, dict | MappingProxyType):
+            elif issubclass(kind, (dict, MappingProxyType, _FROZEN_DICT)):
                 pending += value.values()
             elif kind is SimpleNamespace:
                 pending.append(vars(value))
