@@ -17,6 +17,7 @@ import {
   ApiResponse, NOT_A_VALUE, Name, OURS, SETTING, Secret, SecretValue, URI, Versions, boolean, isBytes, json, mistake, object, optional,
   ours, pairs, string, strings, wrong,
 } from "./shapes.js";
+import { StepGuard } from "./step-guard.js";
 import { withSteps } from "./steps.js";
 import { sys } from "./sys-methods.js";
 import { Plaintext, transit } from "./transit.js";
@@ -174,7 +175,8 @@ export class Client {
   rotateApplied(uri, prepared, steps, options = undefined) {
     return operate(() => {
       checkOptions("client.rotateApplied", options);
-      return withSteps(steps, (wrapped) => this.#rotate(uri, prepared, wrapped, options));
+      const guard = new StepGuard(uri, rotations.get(prepared));
+      return withSteps(steps, guard, (wrapped) => this.#rotate(uri, prepared, wrapped, options));
     });
   }
 

@@ -322,6 +322,8 @@ function faithful(original, deepest, place, within) {
   if (typeof value === "string" || typeof value === "boolean" || value === null) return value;
   if (typeof value === "number") return Number.isFinite(value) ? value : refuse("is NaN or infinite, which JSON can't hold");
   if (typeof value !== "object") refuse(`is of type ${typeof value}, which JSON can't hold`);
+  // @ts-expect-error ES2026
+  if (JSON.isRawJSON?.(value)) refuse("is raw JSON: write a number, or a string if it needs more digits");
   if (within.has(value)) refuse("contains itself");
   if (within.size > deepest) return null;
   within.add(value);

@@ -25,4 +25,4 @@ for (const [number, program] of programs.entries()) {
   });
 }
 
-test("the README has six JavaScript examples", () => assert.equal(programs.length, 6));
+test("the README has seven JavaScript examples", () => assert.equal(programs.length, 7));

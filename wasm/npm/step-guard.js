@@ -1,0 +1,82 @@
+// Makes `next.password` and `${next.expose()}` throw in the steps of `rotateApplied`. Otherwise `apply` would set the password
+// `undefined` or `[object Object]`, and a `test` with the same mistake would pass.
+
+/** The length of a generated value, unless the rotation sets one. */
+const DEFAULT_LENGTH = 32;
+
+/** Guards the arguments of one rotation's steps. Only rotated keys throw: a step that logs `next.user` is harmless. */
+export class StepGuard {
+  #uri;
+  #length;
+  /** Unknown until `create` gets it, unless the application has supplied it. @type {unknown} */
+  #generated;
+  /** @type {Set<string>} */
+  #rotatedKeys = new Set();
+
+  /** @param {string} uri @param {{ value?: unknown, length?: number }} [rotation] */
+  constructor(uri, rotation) {
+    this.#uri = uri;
+    this.#length = rotation?.length ?? DEFAULT_LENGTH;
+    this.#generated = rotation?.value;
+  }
+
+  /** @param {string} step @param {any[]} secrets The step's arguments. */
+  protect(step, secrets) {
+    const [first, second] = secrets.map(exposeIfPossible);
+    // Core has validated the URI before it runs a step.
+    const [, key] = String(this.#uri).split("#");
+    if (key !== undefined) this.#rotatedKeys.add(decodeURIComponent(key));
+    else if (step === "create") this.#generated = second;
+    else if (isObject(second)) this.#findRotatedKeys(first, second);
+    for (const secret of secrets) {
+      if (isObject(exposeIfPossible(secret))) guard(secret, this.#rotatedKeys);
+    }
+  }
+
+  /** @param {any} old @param {object} next */
+  #findRotatedKeys(old, next) {
+    for (const [key, value] of Object.entries(next)) {
+      // A run that resumes a staged value doesn't call `create`, so it can only recognise a new value of the right length.
+      const looksGenerated = typeof value === "string" && value.length === this.#length && value !== old?.[key];
+      if (this.#generated === undefined ? looksGenerated : value === this.#generated) this.#rotatedKeys.add(key);
+    }
+  }
+}
+
+/** @param {any} secret @param {Set<string>} keys */
+function guard(secret, keys) {
+  const get = refuse("a step's argument is a wrapped secret: read its keys from the result of expose()");
+  for (const key of keys) {
+    // `await` reads `then`.
+    if (!(key in secret) && key !== "then") Object.defineProperty(secret, key, { get });
+  }
+  const expose = secret.expose.bind(secret);
+  // A `Symbol.toPrimitive` would make the object unfit for `write`.
+  const toString = { value: refuse("expose() returns the whole secret: select a key, as in expose().password"), writable: true };
+  const exposeGuarded = () => {
+    const content = expose();
+    return Object.hasOwn(content, "toString") ? content : Object.defineProperty(content, "toString", toString);
+  };
+  Object.defineProperty(secret, "expose", { value: exposeGuarded, configurable: true, writable: true });
+}
+
+/** @param {string} advice */
+function refuse(advice) {
+  return () => {
+    throw new TypeError(advice);
+  };
+}
+
+/** A step that doesn't use its argument must run even if that is missing or can't be exposed. @param {any} secret */
+function exposeIfPossible(secret) {
+  try {
+    return secret?.expose();
+  } catch {
+    return undefined;
+  }
+}
+
+/** @param {unknown} value @returns {value is object} */
+function isObject(value) {
+  return typeof value === "object" && value !== null && !Array.isArray(value);
+}
