@@ -37,6 +37,7 @@ import part_python
 import part_rehearsal
 import part_release
 import part_released
+import part_released_tests
 import part_rotation
 import part_rust
 import part_service
@@ -206,6 +207,7 @@ NIGHTLY = {
     "overload": Suite(part_overload.overload, "overload", part_overload.NEEDS, API + PYTHON + "tests/overload tests/pools"),
     "leaks": Suite(part_leaks.leaks, "leaks", "Linux Maven Node", EVERY_LANGUAGE + "tests/leaks"),
     "pythons": Suite(part_python.all_pythons, "python", "OpenBao", PYTHON),
+    "released-tests": Suite(part_released_tests.released_tests, "javascript", "OpenBao Node", PYTHON + JS),
     "runtimes": Suite(part_wasm.all_runtimes, "javascript", "OpenBao Node conda", JS),
     "edge-long": Suite(part_edge.edge_long, "edge", "Linux OpenBao HAProxy Node", EDGE + CLUSTER),
     "edge-examples": Suite(part_edge.edge_examples, "edge", "Node curl", EDGE + "docs/guide/rust-edge.md"),

@@ -1,0 +1,71 @@
+"""The suite `released-tests`. A test of the last release that fails on today's packages is a break, unless it is listed here."""
+
+import re
+import tempfile
+from pathlib import Path
+
+import built
+import part_python
+import part_wasm
+import repository
+from children import run
+from part_released import COMMIT
+from report import COLOUR, PYTEST_FAILED, TAP_FAILED, Part
+from servers import launcher
+
+STARTS_OVER = "a call that has joined a failed run now runs the function again, as it did in 0.7"
+# The tests that must fail, each with its reason. Empty these when COMMIT changes.
+PYTHON_EXCEPTIONS: dict[str, str] = {}
+JAVASCRIPT_EXCEPTIONS = {
+    "the exception of a joined token function is the cause": STARTS_OVER,
+    "the exception of a joined login function is the cause": STARTS_OVER,
+    "the exception of a joined jwt function is the cause": STARTS_OVER,
+    "the README has six JavaScript examples": "it has gained one",
+}
+
+
+def released_tests(part: Part) -> None:
+    """the last release's own Python and JavaScript tests, on today's packages"""
+    with repository.unpacked(COMMIT) as name:
+        _python(part, Path(name))
+        _javascript(part, Path(name))
+
+
+def _python(part: Part, release: Path) -> None:
+    pytest = [part_python.installed(part), "-m", "pytest", "-q", "-p", "no:cacheprovider", "tests"]
+    env = {**launcher(), "FLOW_SERVER": str(built.program("flow-server")), "VECTORS_REPORTS": str(release)}
+    failed = _failures(part, "pytest", PYTEST_FAILED, pytest, cwd=release / "python", env=env)
+    _compare(part, "Python", failed, PYTHON_EXCEPTIONS)
+
+
+def _javascript(part: Part, release: Path) -> None:
+    env = {
+        **launcher(),
+        "BAOKIT_TOOLS": str(part_wasm.FACE),
+        "BAOKIT_DEVSERVER": str(built.program("baokit-devserver")),
+        "BAOKIT_SECRETS_API": str(built.program("secrets-api")),
+    }
+    with tempfile.TemporaryDirectory() as name:
+        project = Path(name)
+        install = ["node", release / "wasm" / "tests" / "project.mjs", part_wasm.package(part), project]
+        part.require("npm install of the tarball", install, timeout=part_wasm.INSTALL_LIMIT)
+        failed = set()
+        for file in sorted(project.glob("*.test.mjs")):
+            test = ["node", "--expose-gc", "--test-reporter=tap", file.name]
+            failed |= _failures(part, file.name, TAP_FAILED, test, cwd=project, env=env)
+    _compare(part, "JavaScript", failed, JAVASCRIPT_EXCEPTIONS)
+
+
+def _failures(
+    part: Part, title: str, pattern: re.Pattern[str], command: list[object], *, cwd: Path, env: dict[str, str]
+) -> set[str]:
+    """Runs a harness, and returns the names of its failed tests, which `pattern` finds."""
+    status, text = run(command, timeout=part_python.SUITE_LIMIT, cwd=cwd, env=env)
+    failed = set(pattern.findall(COLOUR.sub("", text)))
+    part.verdict(f"{title} has finished", status != int(bool(failed)) and f"exit status {status}")
+    return failed
+
+
+def _compare(part: Part, language: str, failed: set[str], exceptions: dict[str, str]) -> None:
+    part.verdict(f"only the exceptions fail in {language}", "; ".join(sorted(failed - exceptions.keys())))
+    part.verdict(f"every exception is needed in {language}", "; ".join(sorted(exceptions.keys() - failed)))
