@@ -36,10 +36,16 @@ export class StepGuard {
   /** @param {any} old @param {object} next */
   #findRotatedKeys(old, next) {
     for (const [key, value] of Object.entries(next)) {
-      // A run that resumes a staged value doesn't call `create`, so it can only recognise a new value of the right length.
-      const looksGenerated = typeof value === "string" && value.length === this.#length && value !== old?.[key];
-      if (this.#generated === undefined ? looksGenerated : value === this.#generated) this.#rotatedKeys.add(key);
+      const text = JSON.stringify(value);
+      if (text !== JSON.stringify(old?.[key]) && this.#hasGenerated(text)) this.#rotatedKeys.add(key);
     }
+  }
+
+  /** `create` may add a prefix to the generated value, or nest it. @param {string} json */
+  #hasGenerated(json) {
+    // A run that resumes a staged value doesn't call `create`, so it knows only the length. JSON adds two quotes.
+    if (this.#generated === undefined) return json.length >= this.#length + 2;
+    return typeof this.#generated === "string" && json.includes(JSON.stringify(this.#generated).slice(1, -1));
   }
 }
 

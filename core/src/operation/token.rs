@@ -94,6 +94,9 @@ impl<H: Host> Client<H> {
     /// Behind an Agent or proxy that replaces the token with its own, this revokes that token instead. Only a token
     /// that this call loads is looked up first to prevent that.
     ///
+    /// A token that is already invalid counts as revoked. A standby can reject a new token too, so the client confirms a
+    /// rejection at the leader, which can take two status requests. That needs OpenBao 2.7 or a list of nodes.
+    ///
     /// Endpoint: `POST auth/token/revoke-self`.
     ///
     /// ```
@@ -221,10 +224,12 @@ impl<H: Host> Operation<'_, H> {
     /// Loads the token from its file or function, and revokes it unless the server receives another one in its place.
     async fn load_and_revoke_token(&self) -> Result<()> {
         // A rejected token is dropped, so this lookup can't be repeated as in `run_with_token`.
-        self.discover_leader_access().await?;
+        let access = self.require_leader_access().await;
         // Like any request, the lookup loads the token, or waits for a call that is loading it.
         let lookup = self.client.in_login_namespace(call::auth::lookup_token_id());
-        let shown = self.run_at_leader(lookup).await.map_err(|error| match error.code() {
+        let shown = if access.is_ok() { self.run_at_leader(lookup).await } else { self.run(lookup).await };
+        let shown = shown.map_err(|error| match error.code() {
+            Code::AuthenticationFailed => access.err().unwrap_or(error),
             Code::PermissionDenied => {
                 error.with_advice("grant read on auth/token/lookup-self, then revoke the token with a new client")
             }
@@ -264,9 +269,21 @@ impl<H: Host> Operation<'_, H> {
             Err(error) if error.code() == Code::AuthenticationFailed => error,
             result => return result,
         };
-        match self.discover_leader_access().await? {
+        match self.require_leader_access().await? {
             LeaderAccess::AnyNode => Err(rejection),
             _ => self.run_at_leader(call()).await,
+        }
+    }
+
+    /// Finds out how to reach the leader. Keeps most of the time for the revocation.
+    async fn require_leader_access(&self) -> Result<LeaderAccess> {
+        let limited = self.sub_operation(None, self.deadline().saturating_sub(self.now()) / 4);
+        match limited.discover_leader_access().await? {
+            LeaderAccess::Unknown => Err(Error::new(Code::NoLeader)
+                .about("auth/token/revoke-self")
+                .because("a node rejected the token, but it may be a standby that doesn't have it yet")
+                .with_advice("revoke the token with a new client once sys/health responds")),
+            access => Ok(access),
         }
     }
 

@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use baokit_core::config::Credential;
 use baokit_core::{Client, Code, Host, Result};
 use event_listener::Event;
-use scenario::{SECOND, World, errors, json, secret};
+use scenario::{Reply, SECOND, Seen, World, errors, json, secret};
 
 const URI: &str = "openbao+kv2://secret/app#token";
 const NAME: &str = "the function that returns the token";
@@ -175,6 +175,48 @@ fn revoke_self_reports_failed_load_and_accepts_invalid_token() {
         assert_eq!(world.run(client.revoke_self()).map_err(|error| error.code()), expected);
         assert_eq!(world.run(client.read(URI)).unwrap_err().code(), Code::ClientClosed);
     }
+}
+
+/// A standby that has no tokens, and forwards a request that requires an index. `status` is its response to `sys/health`.
+fn lagging_standby(status: fn() -> Reply) -> World {
+    let server = move |seen: &Seen| match seen.target.as_str() {
+        target if target.starts_with("/v1/sys/health") => status(),
+        "/v1/sys/internal/ui/mounts" => scenario::at_index(json(200, "{}"), "cluster", 5),
+        _ if seen.header("x-vault-index").is_none() => errors(403, "permission denied"),
+        "/v1/auth/token/lookup-self" => json(200, r#"{"data":{"id":"first"}}"#),
+        _ => json(204, ""),
+    };
+    World::new(server).with_health()
+}
+
+#[test]
+fn revoke_self_confirms_a_rejection_at_the_leader() {
+    for credential in [Credential::token("first"), function(&[Ok("first")]).1] {
+        let world = lagging_standby(|| scenario::health(true, "primary"));
+        world.run(client(&world, credential).revoke_self()).unwrap();
+        let last = world.seen().pop().unwrap();
+        assert!(last.target.ends_with("/revoke-self") && last.header("x-vault-index").is_some());
+    }
+}
+
+#[test]
+fn revoke_self_fails_if_a_rejection_can_not_be_confirmed() {
+    for credential in [Credential::token("first"), function(&[Ok("first")]).1] {
+        let world = lagging_standby(|| errors(503, "Vault is sealed"));
+        assert_eq!(world.run(client(&world, credential).revoke_self()).unwrap_err().code(), Code::NoLeader);
+    }
+}
+
+#[test]
+fn revoke_self_revokes_a_valid_token_although_status_requests_are_throttled() {
+    let server = |seen: &Seen| match seen.target.as_str() {
+        "/v1/auth/token/lookup-self" => json(200, r#"{"data":{"id":"first"}}"#),
+        "/v1/auth/token/revoke-self" => json(204, ""),
+        _ => scenario::retry_after(errors(429, "rate limit quota exceeded"), "1"),
+    };
+    let world = World::new(server).with_health();
+    world.run(client(&world, function(&[Ok("first")]).1).revoke_self()).unwrap();
+    assert!(world.targets().iter().any(|target| target.ends_with("/revoke-self")));
 }
 
 #[test]
