@@ -40,7 +40,9 @@ BEFORE_LINE = {
     "ha-cluster restore --url": "replace_credentials\n",
     "ha-cluster rotate-certs --url": "check_restored_credentials\n",
     # Simulate the disaster.
-    "node 1\nbao operator init": "for n in 1 3 4; do ssh openbao-$n.internal 'systemctl stop openbao; rm -r /opt/openbao/data'; done\n",
+    "node 1\nbao operator init": (
+        "for n in 1 3 4; do ssh openbao-$n.internal 'systemctl stop openbao; rm -r /opt/openbao/data'; done\n"
+    ),
 }
 # At the end: every node has been upgraded, the recovered root token reads the first secret, and the recovery listener is gone.
 AFTER = f"""

@@ -2,6 +2,7 @@
 
 import re
 import tempfile
+from collections.abc import Sequence
 from pathlib import Path
 
 import built
@@ -57,7 +58,7 @@ def _javascript(part: Part, release: Path) -> None:
 
 
 def _failures(
-    part: Part, title: str, pattern: re.Pattern[str], command: list[object], *, cwd: Path, env: dict[str, str]
+    part: Part, title: str, pattern: re.Pattern[str], command: Sequence[object], *, cwd: Path, env: dict[str, str]
 ) -> set[str]:
     """Runs a harness, and returns the names of its failed tests, which `pattern` finds."""
     status, text = run(command, timeout=part_python.SUITE_LIMIT, cwd=cwd, env=env)

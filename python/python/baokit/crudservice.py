@@ -37,6 +37,7 @@ from ._baokit import _Enforcer
 from ._checks import CheckSource, authorized, require_authorized_tenant
 from ._environment import ClientVariables, setting_error
 from ._errors import make  # type: ignore[attr-defined]
+from ._settings import Json
 from ._shared import set_shared_client, shared_client
 from ._strategies import HasStrategies, other_providers
 from ._strategies import Strategy as Strategy
@@ -282,7 +283,7 @@ class OpenBaoVaultStrategy(_OnClient):
         return uri
 
 
-def _value_for(ref: str, data: Mapping[str, Any]) -> object:
+def _value_for(ref: str, data: Mapping[str, Any]) -> Json:
     """Returns the value to write. If `ref` names a key, a dict with only that key is unwrapped, as in `rotate_kvv2`."""
     # `dict` would turn "" into an empty secret, and ["ab"] into {"a": "b"}.
     if isinstance(data, str | bytes | list):

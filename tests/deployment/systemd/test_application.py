@@ -118,8 +118,8 @@ def test_reload_waits_for_a_restart(app: Application) -> None:
 
 
 def test_watchdog_is_served_across_a_restart(app: Application) -> None:
-    pings = 'echo "$PASSWORD" > /run/seen; systemd-notify --ready; for _ in $(seq 600); do systemd-notify WATCHDOG=1; sleep 0.2; done'
-    app.install(pings, more="WatchdogSec=5")
+    pings = "for _ in $(seq 600); do systemd-notify WATCHDOG=1; sleep 0.2; done"
+    app.install(f'echo "$PASSWORD" > /run/seen; systemd-notify --ready; {pings}', more="WatchdogSec=5")
     app.host.run("systemctl start app")
     before = app.state()
     app.change_secret()
@@ -146,7 +146,8 @@ def test_replaced_credential_needs_a_restart(app: Application) -> None:
 
     new = app.operator.run("bao write -f -field=secret_id auth/approle/role/app/secret-id")
     app.host.write(source, new, 0o600)
-    loaded = "nsenter --mount --target=$(systemctl show --value --property=MainPID app) cat /run/credentials/app.service/secret_id"
+    process = "$(systemctl show --value --property=MainPID app)"
+    loaded = f"nsenter --mount --target={process} cat /run/credentials/app.service/secret_id"
     assert app.host.run(loaded) == old
     app.host.run("systemctl restart app")
     assert app.host.run(loaded) == new

@@ -158,6 +158,7 @@ def test_copied_snapshot_restores_lost_hosts_with_their_timer(operator: Operator
             step(hosts[f"openbao-{node}"])
     operator.run("cp $(ls snapshots/*.snap | tail -1) openbao.snap")
     operator.follow("restore -force", "lost with the hosts")
-    assert wait_for("the load balancer", lambda: operator.paste("bao kv get -mount=secret -field=value app/last").stdout) == "saved"
+    read = "bao kv get -mount=secret -field=value app/last"
+    assert wait_for("the load balancer", lambda: operator.paste(read).stdout) == "saved"
     assert first.unit("openbao-snapshot.timer") == "active"
     assert snapshots(first)
