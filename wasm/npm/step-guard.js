@@ -58,10 +58,10 @@ function guard(secret, keys) {
   }
   const expose = secret.expose.bind(secret);
   // A `Symbol.toPrimitive` would make the object unfit for `write`.
-  const toString = { value: refuse("expose() returns the whole secret: select a key, as in expose().password"), writable: true };
+  const refusal = { value: refuse("expose() returns the whole secret: select a key, as in expose().password"), writable: true };
   const exposeGuarded = () => {
     const content = expose();
-    return Object.hasOwn(content, "toString") ? content : Object.defineProperty(content, "toString", toString);
+    return Object.hasOwn(content, "toString") ? content : Object.defineProperty(content, "toString", refusal);
   };
   Object.defineProperty(secret, "expose", { value: exposeGuarded, configurable: true, writable: true });
 }
