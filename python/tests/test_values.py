@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
+import asyncio
 import gc
 import subprocess
 import sys
 import warnings
 from collections import UserDict
 from dataclasses import dataclass
-from types import MappingProxyType
+from types import MappingProxyType, ModuleType
 from typing import TypedDict
 
 import pytest
 
 from baokit import AsyncClient, Client
+from baokit.testing import DevServer
 
 URI = "openbao+kv2://secret/app"
 
@@ -69,6 +71,12 @@ def test_never_awaited_warning_names_method() -> None:
         with pytest.warns(RuntimeWarning, match=f"coroutine '{name}' was never awaited"):
             call()
             gc.collect()
+
+
+def test_call_works_while_another_thread_imports_trio(baokit_server: DevServer, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(sys.modules, "trio", ModuleType("trio"))
+    client = AsyncClient(url=baokit_server.url, token="root", allowed_mounts=["secret"])
+    assert asyncio.run(client.lookup_self()).policies == ["root"]
 
 
 WRITE_CYCLES = """

@@ -35,9 +35,9 @@ export class StepGuard {
 
   /** @param {any} old @param {object} next */
   #findRotatedKeys(old, next) {
-    for (const [key, value] of Object.entries(next)) {
-      const text = JSON.stringify(value);
-      if (text !== JSON.stringify(old?.[key]) && this.#hasGenerated(text)) this.#rotatedKeys.add(key);
+    const changed = Object.entries(next).filter(([key, value]) => JSON.stringify(value) !== JSON.stringify(old?.[key]));
+    for (const [key, value] of changed) {
+      if (changed.length === 1 || this.#hasGenerated(JSON.stringify(value))) this.#rotatedKeys.add(key);
     }
   }
 

@@ -32,8 +32,10 @@ def _inbox(loop, call):
 def running_trio() -> ModuleType | None:
     """Returns trio's module if the caller is one of its tasks."""
     trio = sys.modules.get("trio")
+    # It is missing while another thread is importing trio.
+    lowlevel = getattr(trio, "lowlevel", None)
     # Versions before 0.23 can't tell, and bool() is False.
-    return trio if trio and getattr(trio.lowlevel, "in_trio_task", bool)() else None
+    return trio if getattr(lowlevel, "in_trio_task", bool)() else None
 
 
 async def run(call):

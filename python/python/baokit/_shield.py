@@ -18,8 +18,9 @@ def shield(cleanup: Coroutine[Any, Any, _Result]) -> Coroutine[Any, Any, _Result
     """Wraps a coroutine that has its own time limit. asyncio's own cancellation still ends it."""
 
     async def run() -> _Result:
-        library = running_trio() or sys.modules.get("anyio")
-        with library.CancelScope(shield=True) if library else nullcontext():
+        # The class is missing while another thread is importing anyio.
+        scope = getattr(running_trio() or sys.modules.get("anyio"), "CancelScope", None)
+        with scope(shield=True) if scope else nullcontext():
             return await cleanup
 
     # The warning "never awaited" should name the method.
