@@ -187,7 +187,8 @@ def problems() -> Iterator[str]:
         yield from check_row(root, server.env["OPENBAO_URL"], DATABASE_TASK, rows.pop(DATABASE_TASK))
 
     url = os.environ["BAO_ADDR"]
-    (read_only,) = re.findall(r"```hcl\n(.*?)```", PAGE, re.DOTALL)
+    # The first block. The tests of the command cover the rule for large folders.
+    read_only, _ = re.findall(r"```hcl\n(.*?)```", PAGE, re.DOTALL)
     with Client.from_env(allowed_mounts=MOUNTS) as root:
         for title, grants in rows.items():
             yield from check_row(root, url, title, grants)
