@@ -45,7 +45,7 @@ def test_client_errors_tell_absence_from_other_failures(any_server: str) -> None
 def test_service_errors_have_both_attributes(baokit_server: DevServer) -> None:
     set_shared_client(AsyncClient.from_env(baokit_server.env))
     assert failure(asyncio.run, VaultService().get_credentials(URI)) == (True, 404)
-    denial = _Enforcer.denial()
+    denial = _Enforcer.denial(URI)
     assert (denial.is_not_found, denial.server_status) == (False, None)
 
 

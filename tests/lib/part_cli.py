@@ -21,7 +21,6 @@ def cli_large(part: Part) -> None:
     """`baokit search` and `baokit rotations` on 50,000 secrets, with their requests, time and memory"""
     test = ["many_secrets::search_by_owner", "--nocapture"]
     built.test(part, "baokit-cli".__eq__, *test, scope=built.CLIENT_SCOPE, env={"BAOKIT_TEST_SECRETS": "50000"})
-    built.test(part, "baokit-cli".__eq__, "many_secrets::default_timeout", "--ignored", scope=built.CLIENT_SCOPE)
 
 
 def cli_tools(part: Part) -> None:

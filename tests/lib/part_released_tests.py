@@ -16,7 +16,9 @@ from servers import launcher
 
 STARTS_OVER = "a call that has joined a failed run now runs the function again, as it did in 0.7"
 # The tests that must fail, each with its reason. Empty these when COMMIT changes.
-PYTHON_EXCEPTIONS: dict[str, str] = {}
+PYTHON_EXCEPTIONS = {
+    "tests/test_not_found.py::test_service_errors_have_both_attributes": "it calls a private method, which has changed",
+}
 JAVASCRIPT_EXCEPTIONS = {
     "the exception of a joined token function is the cause": STARTS_OVER,
     "the exception of a joined login function is the cause": STARTS_OVER,

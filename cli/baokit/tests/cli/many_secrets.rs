@@ -64,15 +64,19 @@ fn timeout_that_is_set_covers_the_whole_search() {
 }
 
 #[test]
-#[ignore = "takes over 30 s; the suite cli-large runs it"]
+#[ignore = "takes over 30 s; `tests/run cli-tools` runs it"]
 fn default_timeout_applies_to_each_page() {
     let real = Real::new();
     let proxy = Proxy::start(&real);
-    (0..70).for_each(|index| real.put(&format!("app/{index}/db"), json!({})));
+    (0..64).for_each(|index| real.put(&format!("app/{index}"), json!({})));
+    real.post("secret/metadata/app/9", json!({"custom_metadata": {"owner": "payments"}}));
+    // Without detailed lists, the search reads one secret's metadata after another.
+    let token = create_token(&real, r#"path "secret/metadata/app/*" { capabilities = ["read", "list"] }"#);
     let delay = |_, _: &str| thread::sleep(Duration::from_millis(500));
     proxy.reset(Hook::Before(Box::new(delay)));
-    let found = proxy.carry(real.command(&["search", "secret/app/"])).finish().success();
-    assert_eq!(found.lines().count(), 70);
+    let mut command = proxy.carry(real.command(&["search", "secret/app/", "payments"]));
+    assert_eq!(command.env("BAO_TOKEN", token).finish().success().trim(), "openbao+kv2://secret/app/9");
+    assert!(proxy.count() > 60);
 }
 
 fn fill(real: &Real, count: usize) {
