@@ -127,7 +127,8 @@ def tenant(openbao: str, clients: dict[str, Env], checks: Env) -> Env:
 def answers(folder: Path, env: Env) -> list[list[str]]:
     """Runs the guide's commands in `folder`, and returns the lines that answer each question, without their timestamps."""
     setup, *questions = re.findall(r"```sh\n(.*?)```", GUIDE, re.DOTALL)
-    command = f'baokit() {{ {shlex.quote(sys.executable)} -m baokit "$@"; }}\n'
+    # To the tests, this variable is the binary's path. To the command, it is the URL of a Secrets API.
+    command = f'unset BAOKIT_SECRETS_API; baokit() {{ {shlex.quote(sys.executable)} -m baokit "$@"; }}\n'
     found = []
     for question in questions:
         arguments = ["bash", "-euo", "pipefail", "-c", command + setup + question]
