@@ -52,6 +52,7 @@ def _javascript(part: Part, release: Path) -> None:
         project = Path(name)
         install = ["node", release / "wasm" / "tests" / "project.mjs", part_wasm.package(part), project]
         part.require("npm install of the tarball", install, timeout=part_wasm.INSTALL_LIMIT)
+        (project / "node_modules" / "@opentelemetry").symlink_to(part_wasm.FACE / "node_modules" / "@opentelemetry")
         failed = set()
         for file in sorted(project.glob("*.test.mjs")):
             test = ["node", "--expose-gc", "--test-reporter=tap", file.name]
