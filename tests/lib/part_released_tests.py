@@ -9,11 +9,13 @@ import built
 import part_python
 import part_wasm
 import repository
-from children import run
+from children import ROOT, run
 from part_released import COMMIT
 from report import COLOUR, PYTEST_FAILED, TAP_FAILED, Part
 from servers import launcher
 
+# The downloaded OpenBao binaries, which no commit contains.
+SERVERS = "tests/openbao/.servers"
 STARTS_OVER = "a call that has joined a failed run now runs the function again, as it did in 0.7"
 # The tests that must fail, each with its reason. Empty these when COMMIT changes.
 PYTHON_EXCEPTIONS = {
@@ -30,6 +32,7 @@ JAVASCRIPT_EXCEPTIONS = {
 def released_tests(part: Part) -> None:
     """the last release's own Python and JavaScript tests, on today's packages"""
     with repository.unpacked(COMMIT) as name:
+        Path(name, SERVERS).symlink_to(ROOT / SERVERS)
         _python(part, Path(name))
         _javascript(part, Path(name))
 
