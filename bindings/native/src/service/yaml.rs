@@ -102,8 +102,12 @@ pub fn parse_yaml(text: &str) -> Result<SecretValue, String> {
     parse_secrets(text, || {
         let mut options = options();
         // A folder adds one level to its secrets.
-        options.budget =
-            serde_saphyr::budget! { max_depth: MAX_DEPTH + 1, max_nodes: usize::MAX, max_events: usize::MAX };
+        options.budget = serde_saphyr::budget! {
+            max_depth: MAX_DEPTH + 1,
+            max_nodes: usize::MAX,
+            max_events: usize::MAX,
+            enforce_alias_anchor_ratio: false,
+        };
         options
     })
 }
@@ -142,7 +146,8 @@ fn parse_with(text: &str, options: serde_saphyr::Options) -> Result<SecretValue,
 
 fn options() -> serde_saphyr::Options {
     serde_saphyr::options! {
-        budget: serde_saphyr::budget! { max_depth: MAX_DEPTH },
+        // The ratio would reject 100 aliases of one anchor. `MAX_ALIASED` limits what they expand to.
+        budget: serde_saphyr::budget! { max_depth: MAX_DEPTH, enforce_alias_anchor_ratio: false },
         alias_limits: serde_saphyr::alias_limits! { max_total_replayed_events: MAX_ALIASED },
         strict_booleans: true,
         with_snippet: false,
@@ -160,6 +165,11 @@ fn cause(text: &str, error: &serde_saphyr::Error) -> String {
             ("a second document after ---, and only one is read", line)
         }
         (serde_saphyr::Error::DuplicateMappingKey { .. }, _) => ("the same key twice", line),
+        // The parser wraps any error within an alias. Only a limit can cause one, because the anchor has been parsed.
+        (serde_saphyr::Error::AliasReplayLimitExceeded { .. } | serde_saphyr::Error::AliasError { .. }, _) => {
+            ("aliases that make it too large once expanded; use fewer, or split the file", line)
+        }
+        (serde_saphyr::Error::Budget { .. }, _) => ("too many values, or too deep nesting", line),
         (_, Some((line, _))) => ("a tab in the indentation, where YAML allows only spaces", line),
         _ => ("unexpected content; check the indentation, and quote values with special characters", line),
     };
@@ -167,13 +177,13 @@ fn cause(text: &str, error: &serde_saphyr::Error) -> String {
 }
 
 fn find(document: &SecretValue, uri: &SecretUri) -> Result<Found> {
+    let missing =
+        || core_error(baokit_core::Code::SecretNotFound).with_advice("check the path against YAML_VAULT_PATH");
     let mut value = document.expose();
     for name in uri.mount_wire().split('/').chain(uri.path_wire().split('/')) {
-        value = value.get(&*unescape(name)).ok_or_else(|| core_error(baokit_core::Code::SecretNotFound))?;
+        value = value.get(&*unescape(name)).ok_or_else(missing)?;
     }
-    let map = value.as_object().ok_or_else(|| {
-        Error::from(baokit_core::Error::new(baokit_core::Code::SecretNotFound).because("the entry isn't a map"))
-    })?;
+    let map = value.as_object().ok_or_else(|| missing().because("the entry isn't a map"))?;
     match uri.fragment() {
         Some(key) => map.get(&*key).map(Found::new).ok_or_else(|| core_error(baokit_core::Code::FragmentNotFound)),
         None => Ok(Found::new(value)),
