@@ -135,8 +135,10 @@ pub(crate) async fn drive<H: Host>(host: &H, shared: &SharedSession, run: &mut C
                     }
                 }
             }
-            Step::Sleep(duration) => race(kept.usable_response(), driver.sleep(duration)).await.into_inner(),
-            Step::Listen(limit) => race(kept.end(), driver.sleep(limit)).await.into_inner(),
+            Step::Sleep(duration) => {
+                race(kept.usable_response(), driver.sleep(now.monotonic, duration)).await.into_inner()
+            }
+            Step::Listen(limit) => race(kept.end(), driver.sleep(now.monotonic, limit)).await.into_inner(),
             Step::Wait(waiter, limit) => {
                 race(kept.usable_response(), driver.wait(waiter, now.monotonic, limit)).await.into_inner()
             }
@@ -178,7 +180,8 @@ impl<'a, H: Host, S: Fn(Request) -> F, F: Future<Output = SendResult>> Driver<'a
         })
     }
 
-    async fn sleep(&self, duration: Duration) -> Input {
+    async fn sleep(&self, now: Duration, duration: Duration) -> Input {
+        self.report_first_outage(now);
         if self.host.wakes_across_tasks() {
             // Closing the client ends the sleep early.
             race(self.shared.closed.wait_until_set(), self.host.sleep(duration)).await;
@@ -189,12 +192,16 @@ impl<'a, H: Host, S: Fn(Request) -> F, F: Future<Output = SendResult>> Driver<'a
     }
 
     async fn wait(&self, waiter: Waiter, now: Duration, limit: Duration) -> Input {
+        self.report_first_outage(now);
+        Box::pin(waiter.wait(self.host, limit)).await;
+        Input::Elapsed
+    }
+
+    fn report_first_outage(&self, now: Duration) {
         if let Some(error) = self.shared.with(|session| session.first_outage.take()) {
             let left = self.run.request.deadline.saturating_sub(now);
             self.host.notice(&Notice::NotReached { error: &error.to_string(), left });
         }
-        Box::pin(waiter.wait(self.host, limit)).await;
-        Input::Elapsed
     }
 
     /// Sends an attempt when it is the call's turn, and waits for its response or its timeout. The rare waits are

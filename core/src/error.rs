@@ -6,6 +6,9 @@
 //! An error names the affected key, path or node. It never contains a secret, a token or a server's message, which may
 //! quote the request; only OpenBao's fixed phrases are included. [`Error::server_messages`] returns the full messages.
 
+mod cause;
+mod message;
+
 use std::borrow::Cow;
 use std::fmt;
 use std::sync::Arc;
@@ -14,6 +17,8 @@ use std::time::Duration;
 use zeroize::Zeroizing;
 
 use crate::http::{Failure, FailureKind};
+#[doc(hidden)]
+pub use cause::Cause;
 
 /// The result type of baokit's functions.
 ///
@@ -28,7 +33,7 @@ use crate::http::{Failure, FailureKind};
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 /// The advice for a call that was making progress when its deadline passed.
-pub(crate) const TIMEOUT_ADVICE: &str = "raise the timeout (timeout, OPENBAO_TIMEOUT)";
+pub(crate) const TIMEOUT_ADVICE: &str = "raise the timeout (OPENBAO_TIMEOUT)";
 
 /// The advice for an argument that the client rejects itself with [`Code::RequestRejected`]. The code's own advice
 /// refers to a message from the server, and there is none.
@@ -144,7 +149,7 @@ codes! {
     InvalidWildcard = "INVALID_WILDCARD", Caller, 400, final, "name one secret; only a prefix may end in a wildcard, as in mount/path/*; write a * in a name as %2A";
     /// The provider or engine is unknown or unsupported. A KVv1 mount causes this on a write or when a secret is found;
     /// a missing secret is [`Code::SecretNotFound`].
-    UnsupportedEngine = "UNSUPPORTED_ENGINE", Caller, 400, final, "begin the URI with openbao+kv2://, hashicorp+kv2:// or yaml://, with a client for that provider and a KVv2 mount";
+    UnsupportedEngine = "UNSUPPORTED_ENGINE", Caller, 400, final, "begin the URI with openbao+kv2://, or for Vault with hashicorp+kv2://";
     /// The mount in the URI differs from the one passed separately.
     AmbiguousMount = "AMBIGUOUS_MOUNT", Caller, 400, final, "give the mount once, in the URI";
     /// The mount was specified twice: in the URI and separately.
@@ -174,8 +179,9 @@ codes! {
     ValueTooLarge = "VALUE_TOO_LARGE", Caller, 413, final, "split the secret: the limits are 1000 strings (about 500 key-value pairs), and 1 MiB on Raft storage";
     /// The value doesn't have the requested type.
     WrongType = "WRONG_TYPE", Caller, 400, final, "expose the value as its actual type";
-    /// No secret exists at the path. A KVv1 mount responds the same way; `sys().mounts()` shows the engine.
-    SecretNotFound = "SECRET_NOT_FOUND", Caller, 404, final, "check the path and that the mount is KVv2, or write the secret first";
+    /// No secret exists at the path: it is misspelt, or was never written. A folder and a secret in a KVv1 mount look
+    /// the same; `sys().mounts()` shows the engine.
+    SecretNotFound = "SECRET_NOT_FOUND", Caller, 404, final, "check the path; for a folder use list, and for a KVv1 mount openbao+kv1://";
     /// The path doesn't exist. For a KVv2 secret, the code is [`Code::SecretNotFound`].
     NotFound = "NOT_FOUND", Caller, 404, final, "check the path";
     /// The secret's latest version is deleted. It can be undeleted.
@@ -210,19 +216,26 @@ codes! {
     /// The client is closed.
     ClientClosed = "CLIENT_CLOSED", Caller, 500, final, "this client was closed; create a new one";
 
-    /// The tenant may not use the mount in the URI.
-    TenantMountMismatch = "TENANT_MOUNT_MISMATCH", Policy, 400, final, "correct the mount, or add it to allowed_mounts if this tenant may use it";
+    /// The tenant may not use the mount in the URI. `allowed_mounts` or `TENANT_ALLOWED_MOUNTS` lists the allowed ones.
+    TenantMountMismatch = "TENANT_MOUNT_MISMATCH", Policy, 400, final, "correct the mount, or allow it for this tenant";
     /// OpenBao rejected the credential, or the token is no longer valid and can't be replaced.
-    AuthenticationFailed = "AUTHENTICATION_FAILED", Policy, 502, final, "check the credential, whether it has expired, and the mount of its auth method";
+    ///
+    /// A token is also rejected if its entity is disabled, or it is bound to other addresses. A login also fails if its
+    /// auth method is mounted elsewhere. From a Secrets API with status 502, it is about the service's own credential.
+    AuthenticationFailed = "AUTHENTICATION_FAILED", Policy, 502, final, "check the credential, and that it hasn't expired";
     /// The wrapping token is no longer valid: it has expired or was already unwrapped.
     WrappingTokenSpent = "WRAPPING_TOKEN_SPENT", Policy, 502, final, "it has expired or was already unwrapped, perhaps by someone else: revoke its content, such as a secret ID, and issue a new one";
-    /// The token is valid, but its policies don't allow the request.
-    PermissionDenied = "PERMISSION_DENIED", Policy, 403, final, "grant the capability on this path (for KVv2, a path such as mount/data/… or mount/metadata/…)";
+    /// The token is valid, but its policies don't allow the request. The error names the path as a policy spells it,
+    /// for KVv2 with `data/` or `metadata/` after the mount.
+    ///
+    /// OpenBao responds the same way to a misspelt mount, a missing `sudo`, and a parameter that the policy forbids. It
+    /// also denies a wrapping token, which must be unwrapped instead; the denied request spends it.
+    PermissionDenied = "PERMISSION_DENIED", Policy, 403, final, "check the path, or grant the capability in a policy";
 
-    /// No engine is mounted at the path.
-    MountNotFound = "MOUNT_NOT_FOUND", Server, 404, final, "check the mount's full name, such as team/kv, and its namespace, or enable it";
+    /// No engine is mounted at the path, in the client's namespace.
+    MountNotFound = "MOUNT_NOT_FOUND", Server, 404, final, "check the mount's full name, such as team/kv, and the namespace";
     /// The node is sealed.
-    ServerSealed = "SERVER_SEALED", Server, 503, retryable, "unseal the node";
+    ServerSealed = "SERVER_SEALED", Server, 503, retryable, "an operator must run `bao operator unseal`";
     /// The server isn't initialised.
     ServerNotInitialized = "SERVER_NOT_INITIALIZED", Server, 503, final, "initialise and unseal the cluster";
     /// The cluster currently has no leader, or the reachable nodes can't contact it.
@@ -239,19 +252,22 @@ codes! {
     AnswerTooLarge = "ANSWER_TOO_LARGE", Server, 502, final, "check which server is listening at that address";
     /// The server redirected to an address that isn't one of the client's nodes. baokit didn't follow it.
     RedirectRefused = "REDIRECT_REFUSED", Server, 502, final, "add the node to the list of URLs if it belongs to the cluster";
-    /// The server or a proxy redirected to another path. baokit didn't follow it.
-    PathRewritten = "PATH_REWRITTEN", Server, 502, final, "check whether a proxy in front of OpenBao rewrites paths, or a gateway redirects to its login page because its credentials (headers, OPENBAO_HEADERS) are missing or wrong";
+    /// The server or a proxy redirected to another path. baokit didn't follow it. A gateway redirects to its login page
+    /// if its credentials, in the setting `headers`, are missing or wrong.
+    PathRewritten = "PATH_REWRITTEN", Server, 502, final, "check whether a proxy rewrites paths, or a gateway needs credentials in its headers";
     /// The server doesn't support the operation.
     NotSupported = "NOT_SUPPORTED", Server, 501, final, "check the method and the server's version";
 
     /// No node accepted a connection.
-    ServerUnreachable = "SERVER_UNREACHABLE", Transport, 502, retryable, "check the address and the port, and that the server is running";
+    ServerUnreachable = "SERVER_UNREACHABLE", Transport, 502, retryable, "check the address, and that the server is running";
     /// The TLS handshake failed: unknown CA, host name mismatch, expired certificate, or TLS on only one side.
-    TlsFailed = "TLS_FAILED", Transport, 502, final, "check the address and port, and the certificate's names and dates; pass a private CA as ca_path, or in OPENBAO_CACERT if the client is configured from the environment";
-    /// The connection was lost before the response was complete.
+    /// From a Secrets API with status 502, it is about the service's own connection.
+    TlsFailed = "TLS_FAILED", Transport, 502, final, "pass a private CA as ca_path or with from_env in OPENBAO_CACERT, or check the certificate's names and dates";
+    /// The connection was lost before the response was complete. On Node 20 and Bun, a missing client certificate looks
+    /// like this too, because they hide the server's TLS alert.
     ConnectionLost = "CONNECTION_LOST", Transport, 502, retryable, "check the network and whether the node restarted";
     /// The operation timed out.
-    DeadlineExceeded = "DEADLINE_EXCEEDED", Transport, 504, retryable, "check that the node responds, or raise the timeout (timeout, OPENBAO_TIMEOUT)";
+    DeadlineExceeded = "DEADLINE_EXCEEDED", Transport, 504, retryable, "check that the node responds, or raise the timeout (OPENBAO_TIMEOUT)";
     /// A change was sent, but its outcome is unknown. It may have been applied, or may still be.
     Indeterminate = "INDETERMINATE", Transport, 502, final, "read the current state before you retry: the change may have happened, or may still happen";
 
@@ -287,7 +303,7 @@ impl fmt::Display for Code {
 /// assert_eq!(error.code().as_str(), "SECRET_NOT_FOUND");
 /// assert_eq!(
 ///     error.to_string(),
-///     "SECRET_NOT_FOUND: secret/app/api; check the path and that the mount is KVv2, or write the secret first",
+///     "SECRET_NOT_FOUND: secret/app/api; check the path; for a folder use list, and for a KVv1 mount openbao+kv1://",
 /// );
 /// ```
 ///
@@ -303,8 +319,11 @@ struct Inner {
     reason: Option<Reason>,
     /// A possible but unconfirmed cause.
     hint: Option<&'static str>,
-    /// Replaces the code's advice.
+    cause: Option<Cause>,
+    /// Replaces the default advice, which follows from the code and the cause.
     advice: Option<&'static str>,
+    /// Whether the client's provider is HashiCorp Vault.
+    is_for_vault: bool,
     node: Option<String>,
     attempts: u32,
     retry_after: Option<Duration>,
@@ -380,7 +399,9 @@ impl Error {
             subject: None,
             reason: None,
             hint: None,
+            cause: None,
             advice: None,
+            is_for_vault: false,
             node: None,
             attempts: 0,
             retry_after: None,
@@ -457,7 +478,33 @@ impl Error {
         self
     }
 
-    /// Replaces the code's advice with a more specific one.
+    /// Sets the typed cause.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn caused_by(mut self, cause: impl Into<Option<Cause>>) -> Self {
+        self.0.cause = cause.into();
+        self
+    }
+
+    /// Records whether the client is for Vault, so that the default advice names its variables.
+    pub(crate) fn for_vault(mut self, is_for_vault: bool) -> Self {
+        self.0.is_for_vault = is_for_vault;
+        self
+    }
+
+    /// Takes over the cause and the advice of `other`, which has the same code.
+    pub(crate) fn advised_like(mut self, other: &Self) -> Self {
+        (self.0.cause, self.0.advice, self.0.is_for_vault) = (other.0.cause, other.0.advice, other.0.is_for_vault);
+        self
+    }
+
+    /// Removes the subject, for a message about the server instead of one request.
+    pub(crate) fn without_subject(mut self) -> Self {
+        self.0.subject = None;
+        self
+    }
+
+    /// Replaces the default advice with a more specific one, which hosts keep. It must make sense in every host.
     #[doc(hidden)]
     #[must_use]
     pub fn with_advice(mut self, advice: &'static str) -> Self {
@@ -496,7 +543,7 @@ impl Error {
     /// Converts the error to [`Code::Indeterminate`], keeping the original cause in the reason.
     pub(crate) fn into_indeterminate(mut self) -> Self {
         let reason = format!("the outcome is unknown ({})", self.reason().unwrap_or(self.0.code.as_str()));
-        (self.0.code, self.0.advice) = (Code::Indeterminate, None);
+        (self.0.code, self.0.cause, self.0.advice) = (Code::Indeterminate, None, None);
         self.because(reason)
     }
 
@@ -574,7 +621,7 @@ impl Error {
     /// What to do next: the [code's advice](Code::advice), unless there is more specific advice for this error's cause.
     #[must_use]
     pub fn advice(&self) -> &'static str {
-        self.0.advice.unwrap_or(self.0.code.advice())
+        self.0.advice.unwrap_or_else(|| cause::default_advice(self.0.code, self.0.cause, self.0.is_for_vault))
     }
 
     /// The node that was contacted last, as `https://host:port`, if any.
@@ -610,28 +657,6 @@ impl Error {
     #[must_use]
     pub fn is_retryable(&self) -> bool {
         self.0.code.is_retryable() || matches!(self.0.reason, Some(Reason::Outage(_)))
-    }
-}
-
-impl fmt::Display for Error {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Inner { code, subject, reason, hint, node, attempts, .. } = &*self.0;
-        write!(f, "{code}: ")?;
-        if let Some(subject) = subject {
-            write!(f, "{subject}")?;
-        }
-        if let Some(reason) = self.reason() {
-            write!(f, "{}{reason}", if subject.is_some() { ": " } else { "" })?;
-        }
-        if let Some(hint) = hint {
-            write!(f, "; {hint}")?;
-        }
-        if let Some(node) = node {
-            let plural = if *attempts == 1 { "attempt" } else { "attempts" };
-            write!(f, " (node {node}, {attempts} {plural})")?;
-        }
-        let lead = if subject.is_none() && reason.is_none() && node.is_none() { "" } else { "; " };
-        write!(f, "{lead}{}", self.advice())
     }
 }
 

@@ -18,7 +18,7 @@ pub use response::Response;
 
 pub use crate::call::api::ApiRequest;
 use crate::config::Origin;
-use crate::error::{Code, Error};
+use crate::error::{Cause, Code, Error};
 
 /// The maximum response size in bytes: 32 MiB, the same as OpenBao's request size limit.
 ///
@@ -472,22 +472,35 @@ pub struct Failure {
     kind: FailureKind,
     reason: Cow<'static, str>,
     pub(crate) advice: Option<&'static str>,
-    /// Whether the server ended the TLS handshake because of the client's certificate.
-    pub(crate) is_about_client_certificate: bool,
+    cause: Option<Cause>,
 }
 
 impl Failure {
     /// Creates a failure. `reason` is shown to users: pass the OS or TLS error message, never a header or a body.
     #[must_use]
     pub fn new(kind: FailureKind, reason: impl Into<Cow<'static, str>>) -> Self {
-        Self { kind, reason: reason.into(), advice: None, is_about_client_certificate: false }
+        Self { kind, reason: reason.into(), advice: None, cause: None }
     }
 
     /// Creates a [TLS failure](FailureKind::Tls) for an alert from the server that the client's certificate is missing
     /// or unacceptable.
     #[must_use]
     pub fn client_certificate(reason: impl Into<Cow<'static, str>>) -> Self {
-        Self { is_about_client_certificate: true, ..Self::new(FailureKind::Tls, reason) }
+        Self::new(FailureKind::Tls, reason).caused_by(Cause::ClientCertificate)
+    }
+
+    /// Sets the typed cause of the resulting error.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn caused_by(self, cause: impl Into<Option<Cause>>) -> Self {
+        Self { cause: cause.into(), ..self }
+    }
+
+    /// The typed cause, if it is known.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn known_cause(&self) -> Option<Cause> {
+        self.cause
     }
 
     /// Replaces the default [advice](crate::Error::advice) with advice that is specific to this failure or platform.

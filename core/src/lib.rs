@@ -79,6 +79,8 @@ pub use call::kv2::list::Entry;
 pub use call::kv2::{Version, Versions, Written};
 pub use call::metadata::{Metadata, MetadataChange};
 pub use config::Settings;
+#[doc(hidden)]
+pub use error::Cause;
 pub use error::{Code, Error, Family, Result};
 pub use host::{Host, Notice, Now, within};
 pub use observe::{OperationStats, Stats};

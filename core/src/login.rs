@@ -25,7 +25,9 @@ pub use self::check::MAX_CREDENTIAL;
 pub(crate) use self::check::{check_secret, check_token};
 pub(crate) use self::request::{INLINE_NAMESPACE_HEADER, LoginStep};
 pub use self::source::TokenFunction;
-pub(crate) use self::source::{JWT_FUNCTION_NAME, LOGIN_FUNCTION_NAME, Loader, Source, TOKEN_FUNCTION_NAME};
+pub(crate) use self::source::{
+    JWT_FUNCTION_NAME, LOGIN_FUNCTION_NAME, Loader, SLOW_SOURCE_ADVICE, Source, TOKEN_FUNCTION_NAME,
+};
 use crate::config::{Credential, JwtSource};
 use crate::uri::path::{ApiPath, Mount};
 

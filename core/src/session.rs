@@ -32,6 +32,7 @@ use crate::route::leader::Leader;
 use crate::rules::{Rule, Rules};
 use crate::shared_request::Requester;
 use crate::timeouts::Timeouts;
+use crate::uri::Provider;
 use breaker::CircuitBreaker;
 use cache::{Cache, ReadId};
 use connections::Connections;
@@ -83,7 +84,7 @@ pub(crate) struct Session {
     pub closed: bool,
     /// Completed shared requests. Their waiters are woken after the lock is released.
     pub finished: Vec<Requester>,
-    /// The error to log if no node has ever responded to this client. It is cleared once it is reported to the host.
+    /// The error to log if an outage precedes the client's first success. It is cleared once it is reported to the host.
     pub first_outage: Option<Error>,
 }
 
@@ -92,6 +93,7 @@ impl Session {
         let mut nodes = Nodes::new(settings.nodes().iter().cloned());
         // A Secrets API's errors have its own codes, so a wrong path can't look like a missing secret.
         nodes.may_have_stray_path = !settings.is_via_secrets_api();
+        nodes.is_for_vault = settings.provider() == Provider::HashiCorp;
         Self {
             nodes,
             connections: Connections::default(),

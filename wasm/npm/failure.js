@@ -107,6 +107,9 @@ export function classify(error) {
   if (chain.some((cause) => HANDSHAKE.has(cause?.code))) return { failure: tlsFailure, reason };
   const handshake = chain.map((cause) => HANDSHAKE_TEXT.exec(cause?.message)).find(Boolean);
   if (handshake) return { failure: tlsFailure, reason: `${handshake[1]}: ${handshake[2]}` };
+  // A TLS 1.3 server checks the client's certificate after Deno considers the connection established.
+  const alert = chain.map((cause) => CLIENT_CERTIFICATE_TEXT.exec(cause?.message)).find(Boolean);
+  if (alert) return { failure: tlsFailure, reason: alert[0] };
   const unconnected = (/** @type {any} */ cause) =>
     CONNECTING.has(cause?.syscall) || NOT_CONNECTED.has(cause?.code) || NOT_CONNECTED_TEXT.test(cause?.message);
   if (chain.some(unconnected)) return { failure: "connect", reason };

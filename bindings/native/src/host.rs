@@ -35,9 +35,6 @@ use crate::logging;
 use crate::tls::Reloading;
 use crate::transfer::{Upload, download, run_blocking};
 
-const PROXY_ADVICE: &str = "check the address and that the server is running; HTTPS_PROXY is set, but baokit ignores \
-                            it, so set proxy (OPENBAO_PROXY_ADDR) if the server is only reachable through it";
-
 /// The I/O layer of a client: reqwest, tokio's timer, and the system's clocks and randomness. Applications don't
 /// construct it; it is public because it appears in [`Sys`](crate::Sys).
 #[derive(Clone)]
@@ -255,9 +252,9 @@ fn on_failure(clients: &HttpClients, request: &Request, error: &reqwest::Error) 
     }
     clients.connect_failed(request.node(), request.connect_timeout());
     if clients.has_proxy() {
-        failure.with_advice("check the proxy (proxy, OPENBAO_PROXY_ADDR), and that it allows and reaches this node")
+        failure.with_advice("check the proxy's address, and that it allows and reaches this node")
     } else if may_need_proxy(&failure) {
-        failure.with_advice(PROXY_ADVICE)
+        failure.caused_by(crate::Cause::IgnoredProxy)
     } else {
         failure
     }

@@ -224,6 +224,8 @@ pub use baokit_core::config::{
     CacheConfig, ClientCertificate, Consistency, Credential, DpopKey, JwtSource, LoginRequest, MAX_CREDENTIAL,
     MAX_NODES, Origin, Pem, Proxy, Scheme, Settings, SettingsBuilder, Tls, Warning, WarningCode,
 };
+#[doc(hidden)]
+pub use baokit_core::error::Cause;
 pub use baokit_core::error::{Code, Error, Family, Result};
 pub use baokit_core::http::Response;
 pub use baokit_core::uri::tenant::TenantGuard;

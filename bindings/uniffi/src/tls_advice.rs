@@ -10,8 +10,8 @@ pub(crate) fn with_jvm_advice(failure: Failure) -> Failure {
         return failure;
     }
     failure.with_advice(
-        "check the address and port, and the certificate's names and dates; the JDK's cacerts isn't used, so pass a \
-         private CA's PEM file as caPath (ca_path in a builder, OPENBAO_CACERT with fromEnv), or use OkHttpTransport",
+        "the JDK's cacerts isn't used, so pass a private CA's PEM file as caPath (ca_path in a builder; with fromEnv, \
+         OPENBAO_CACERT, or VAULT_CACERT for Vault), or use OkHttpTransport",
     )
 }
 

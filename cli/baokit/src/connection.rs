@@ -9,12 +9,12 @@ pub mod token;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
-use baokit::{Builder, Client, Code, Family, Origin, Provider, Settings};
+use baokit::{Builder, Cause, Client, Family, Origin, Provider, Settings};
 use baokit_devserver::DevServer;
 use futures_util::future::LocalBoxFuture;
 
 use crate::environment::Environment;
-use crate::error::{Error, FAILURE, Result, TOKEN_VARIABLE};
+use crate::error::{Error, FAILURE, Result, describe_connection};
 use bao_login::BaoLogin;
 pub use bao_login::store::{Store, overriding_variables};
 pub use destination::Inherited;
@@ -109,9 +109,9 @@ impl Options {
             let client = Builder::from_lookup(provider, tenant).url(server.url()).token(server.root_token()).build()?;
             return Ok(Connection { client, server: Some(server), fallback: None });
         }
-        let Some(url) = self.secrets_api.clone().or_else(|| environment.text(SECRETS_API)) else {
-            return self.with_bao_login(environment, provider);
-        };
+        let url = self.secrets_api.clone().or_else(|| environment.text(SECRETS_API));
+        describe_connection(environment, url.is_some());
+        let Some(url) = url else { return self.with_bao_login(environment, provider) };
         let missing = || Error::usage(format!("{ACCESS_TOKEN} isn't set: a Secrets API needs an access token"));
         let builder = Builder::from_lookup(provider, |name| environment.text(name)).secrets_api(url);
         let client = builder.token(environment.text(ACCESS_TOKEN).ok_or_else(missing)?).build()?;
@@ -126,10 +126,8 @@ impl Options {
         let is_replaced =
             |name: &str| bao_login::store::TOKEN_PATHS.contains(&name) && !matches!(login, Ok(BaoLogin::File(_)));
         let lookup = |name: &str| environment.text(name).filter(|_| !is_replaced(name));
-        let is_missing = |error: &baokit::Error, setting: &str| {
-            error.code() == Code::MissingSetting && error.subject().is_some_and(|subject| subject.contains(setting))
-        };
-        let lacks_address = Settings::from_lookup(provider, lookup).is_err_and(|error| is_missing(&error, "_URL"));
+        let lacks_address =
+            Settings::from_lookup(provider, lookup).is_err_and(|error| error.known_cause() == Some(Cause::NoAddress));
         let lookup = |name: &str| match name.ends_with("_URL") && lacks_address {
             true => Some(DEFAULT_ADDRESS.to_owned()).filter(|_| matches!(name, "OPENBAO_URL" | "HASHICORP_URL")),
             false => lookup(name),
@@ -150,20 +148,17 @@ impl Options {
                 {
                     inherited.check(client.settings(), environment)?;
                 }
-                if source == token::Source::Given
-                    && let Some(name) = token::variable(provider, environment)
-                {
-                    TOKEN_VARIABLE.get_or_init(|| name);
-                }
                 self.own_login.track(&client);
                 let fallback =
                     login.ok().filter(|login| source == token::Source::Agent && login.may_exist()).map(stored);
                 Ok(Connection { client, server: None, fallback })
             }
-            Err(error) if is_missing(&error, "_TOKEN, or") => match stored(login?).client(self.follows_login)? {
-                Some(client) => Ok(Connection { client, server: None, fallback: None }),
-                None => Err(not_configured(provider, lacks_address)),
-            },
+            Err(error) if error.known_cause() == Some(Cause::NoCredential) => {
+                match stored(login?).client(self.follows_login)? {
+                    Some(client) => Ok(Connection { client, server: None, fallback: None }),
+                    None => Err(not_configured(provider, lacks_address)),
+                }
+            }
             Err(error) => Err(error.into()),
         }
     }
@@ -175,11 +170,11 @@ fn not_configured(provider: Provider, lacks_address: bool) -> Error {
             "no server is configured for hashicorp+ URIs, which ignore OPENBAO_URL: set VAULT_ADDR, or write openbao+"
         }
         (Provider::HashiCorp, false) => {
-            "there is no credential for hashicorp+ URIs, which ignore OPENBAO_ credentials: run `baokit login` or \
-             `vault login`, or set VAULT_TOKEN or HASHICORP_TOKEN"
+            "there is no credential for hashicorp+ URIs, which ignore OPENBAO_ credentials: run `baokit login`, or \
+             set VAULT_TOKEN"
         }
-        (_, true) => "no server is configured: set BAO_ADDR and run `bao login`, or add --dev",
-        (_, false) => "there is no credential: run `baokit login` or `bao login`, or set BAO_TOKEN or OPENBAO_TOKEN",
+        (_, true) => "no server is configured: set BAO_ADDR and run `baokit login`, or add --dev",
+        (_, false) => "there is no credential: run `baokit login`, or set BAO_TOKEN",
     })
 }
 
@@ -212,7 +207,7 @@ impl StoredLogin {
         let load = Arc::new(move || {
             let first = first.lock().ok().and_then(|mut first| first.take());
             let token = first.map_or_else(|| login.token(&address), |token| Ok(Some(token)))?;
-            token.map(|token| token.to_string()).ok_or_else(|| Error::usage("there is no login: run `bao login`"))
+            token.map(|token| token.to_string()).ok_or_else(|| Error::usage("there is no login: run `baokit login`"))
         });
         let token = move || {
             let load = Arc::clone(&load);

@@ -1,12 +1,15 @@
 //! The command's errors and exit codes.
 
-use std::fmt::Display;
-use std::io::{self, Write};
-use std::sync::OnceLock;
+mod hints;
+mod message;
 
-use baokit::{Code, Family};
+use std::fmt::{self, Display};
+use std::io;
 
-use crate::output::{printable_lines, red};
+use baokit::{Cause, Code, Family};
+
+pub use self::hints::describe_connection;
+use self::message::Message;
 
 pub const FAILURE: u8 = 1;
 pub const USAGE: u8 = 2;
@@ -22,24 +25,22 @@ pub const INTERRUPTED: u8 = 130;
 /// The status that shells report for SIGQUIT.
 pub const QUIT: u8 = 131;
 
-/// The variable that supplied the token, if any. It is named when the server rejects the token.
-pub static TOKEN_VARIABLE: OnceLock<&str> = OnceLock::new();
-
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 /// A failure, with its exit code. The message never contains a secret.
-#[derive(Debug, thiserror::Error)]
-#[error("{message}")]
+#[derive(Debug)]
 pub struct Error {
-    message: String,
+    /// The failure, and those that followed it.
+    messages: Vec<Message>,
     exit_code: u8,
-    /// The code of the client's error that caused it, if any.
+    /// The code and cause of the client's error, if it is one.
     code: Option<Code>,
+    cause: Option<Cause>,
 }
 
 impl Error {
     pub fn new(exit_code: u8, message: impl Display) -> Self {
-        Self { message: message.to_string(), exit_code, code: None }
+        Self { messages: vec![Message::new(message.to_string())], exit_code, code: None, cause: None }
     }
 
     /// An invalid argument or input.
@@ -54,17 +55,39 @@ impl Error {
 
     /// Ends the command without a message.
     pub fn silent(exit_code: u8) -> Self {
-        Self::new(exit_code, "")
+        Self { messages: Vec::new(), exit_code, code: None, cause: None }
     }
 
     /// Prefixes the message with what it concerns, such as a variable's name.
-    pub fn context(self, subject: impl Display) -> Self {
-        Self { message: format!("{subject}: {}", self.message), ..self }
+    pub fn context(mut self, subject: impl Display) -> Self {
+        if let Some(first) = self.messages.first_mut() {
+            first.facts = format!("{subject}: {}", first.facts);
+        }
+        self
+    }
+
+    /// Adds a second hint if no secret was found, for a command that also takes a folder.
+    pub fn with_folder_hint(mut self, hint: &str) -> Self {
+        let may_be_folder = self.code == Some(Code::SecretNotFound) && self.cause != Some(Cause::CopiedApiPath);
+        if let Some(first) = self.messages.first_mut().filter(|first| may_be_folder && first.hints.len() == 1) {
+            first.hints.push(hint.to_owned());
+        }
+        self
+    }
+
+    pub fn with_exit_code(self, exit_code: u8) -> Self {
+        Self { exit_code, ..self }
     }
 
     /// Appends another failure on a new line, and keeps the exit code of this one.
-    pub fn and(self, other: Self) -> Self {
-        Self { message: format!("{self}\nbaokit: {other}"), ..self }
+    pub fn and(mut self, other: Self) -> Self {
+        self.messages.extend(other.messages);
+        self
+    }
+
+    /// Returns what failed and why, without the node and the attempts, which vary when a failure repeats.
+    pub fn facts(&self) -> Vec<String> {
+        self.messages.iter().map(|message| message.facts.clone()).collect()
     }
 
     pub fn is_usage(&self) -> bool {
@@ -92,17 +115,12 @@ impl Error {
     }
 
     pub fn is_silent(&self) -> bool {
-        self.message.is_empty()
+        self.messages.is_empty()
     }
 
     /// Prints the message, and returns the exit code.
     pub fn report(&self) -> u8 {
-        if !self.is_silent() {
-            let label = red("baokit:");
-            let message = printable_lines(&self.message).replace("\nbaokit:", &format!("\n{label}"));
-            // A failure to print has nowhere to be reported.
-            let _ = writeln!(io::stderr(), "{label} {message}");
-        }
+        self.messages.iter().for_each(Message::print);
         if self.is_interruption() { interrupted() } else { self.exit_code }
     }
 }
@@ -114,45 +132,21 @@ pub fn interrupted() -> u8 {
     INTERRUPTED
 }
 
-const SEND_WITH_BAO: &str = "send this request with bao, which prints the token to unwrap after the approval";
-
 impl From<baokit::Error> for Error {
     fn from(error: baokit::Error) -> Self {
-        let code = Some(error.code());
-        if let Some(message) = rejected_token(&error) {
-            return Self { message, exit_code: DENIED, code };
-        }
-        // The command never prints a token, so the usual advice for an approval can't be followed.
-        let message = error.to_string().replace(Code::ApprovalRequired.advice(), SEND_WITH_BAO);
-        Self { message: reword(&message), exit_code: exit_code(error.code()), code }
+        let (code, cause) = (error.code(), error.known_cause());
+        Self { messages: vec![error.into()], exit_code: exit_code(code), code: Some(code), cause }
     }
 }
 
-/// Replaces the library's terms with those of the command.
-pub fn reword(message: &str) -> String {
-    message
-        .replace(" allowed_mounts", " TENANT_ALLOWED_MOUNTS")
-        .replace("for a folder use list", "for a folder use `baokit list`, or -r and a final slash")
-        .replace("with rotate_applied", "with `rotate --apply`")
-        .replace("the function that returns the token", "the token of `bao login`")
+impl Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let lines: Vec<_> = self.messages.iter().map(Message::to_string).collect();
+        f.write_str(&lines.join("\nbaokit: "))
+    }
 }
 
-/// Shortens the error for an invalid token. The client's advice covers every kind of credential.
-fn rejected_token(error: &baokit::Error) -> Option<String> {
-    let reason = error.reason().filter(|_| error.code() == Code::AuthenticationFailed)?;
-    if !reason.starts_with("the server rejected the token") && !reason.contains("a token that the server rejects") {
-        return None;
-    }
-    let (code, server) = (error.code(), error.node().unwrap_or("the server"));
-    let log_in = "run `baokit login` or `bao login`";
-    Some(match TOKEN_VARIABLE.get() {
-        Some(name) => format!(
-            "{code}: {server} rejected the token in {name} (expired or wrapping token?): replace it, or unset it and \
-             {log_in}"
-        ),
-        None => format!("{code}: {server} rejected the token, which may have expired: {log_in}, or set a new token"),
-    })
-}
+impl std::error::Error for Error {}
 
 /// Returns `true` if the error means that a secret, key or version doesn't exist.
 pub fn is_missing(error: &baokit::Error) -> bool {

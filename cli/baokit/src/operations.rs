@@ -133,7 +133,8 @@ pub async fn execute(mut command: Command, options: &Options, environment: &Envi
     let connection = options.connect(environment, &uris).await?;
     let client = &connection.client;
     let target = folder::Target { settings: client.settings(), environment };
-    match &command.resolve(client)? {
+    let command = command.resolve(client)?;
+    let result = match &command {
         Command::Read(arguments) => read::execute(client, arguments).await,
         Command::Write(arguments) => write::write(client, arguments).await,
         Command::Edit { uri } => edit::execute(client, uri, environment).await,
@@ -160,6 +161,12 @@ pub async fn execute(mut command: Command, options: &Options, environment: &Envi
             code = interruption::wait(), if Source::of(client) == Source::Login => Err(Error::silent(code)),
             result = list::watch(client, uri, Duration::from_secs(*interval), *format) => result,
         },
+    };
+    match command.flags_for_folder() {
+        Some(flags) => {
+            result.map_err(|error| error.with_folder_hint(&format!("for a folder, add {flags} and a final slash")))
+        }
+        None => result,
     }
 }
 
@@ -220,6 +227,16 @@ impl Command {
         Ok(self)
     }
 
+    /// Returns the flags with which a command for one secret would take a folder, if it has any.
+    fn flags_for_folder(&self) -> Option<&'static str> {
+        match self {
+            Self::Copy(transfer) | Self::Move { transfer, .. } if !transfer.folder.recursive => Some("-r"),
+            Self::Delete(arguments) if !arguments.folder.recursive => Some("-r"),
+            Self::Undelete(arguments) if !arguments.folder.recursive => Some("-r, --within"),
+            _ => None,
+        }
+    }
+
     fn uris(&self) -> Vec<&String> {
         match self {
             Self::Read(read::Arguments { uri, .. })
@@ -231,7 +248,7 @@ impl Command {
             | Self::Versions { uri, .. }
             | Self::Watch { uri, .. } => vec![uri],
             Self::List { folder, .. } => folder.iter().collect(),
-            Self::Diff(diff::Arguments { old, new, .. }) => std::iter::once(old).chain(new).collect(),
+            Self::Diff(diff) => std::iter::once(&diff.old).chain(diff.new_path()).collect(),
             Self::Write(update) | Self::Patch(update) => vec![&update.target.uri],
             Self::Rotate(rotate) => vec![&rotate.target.uri],
             Self::Search { folder, .. } | Self::Rotations(rotations::Arguments { folder, .. }) => vec![folder],

@@ -1,8 +1,11 @@
 //! Writes results and notes, and escapes text from the server so that it can't control a terminal.
 
+mod wrap;
+
 use std::fmt::Display;
 use std::io::{self, ErrorKind, Write};
 
+use console::Term;
 use zeroize::Zeroizing;
 
 use crate::error::{Error, Result};
@@ -24,13 +27,40 @@ pub fn print_line(text: &str) -> Result<()> {
 
 /// Writes a remark to standard error, so that it doesn't mix with the result.
 pub fn note(message: impl Display) {
+    print_labelled(Label::Remark, &printable(&message.to_string()));
+}
+
+/// The kind of a message on standard error.
+#[derive(Clone, Copy)]
+pub enum Label {
+    Error,
+    Hint,
+    /// The node of the preceding error.
+    Node,
+    Remark,
+}
+
+/// Writes a message to standard error, wrapped if that is a terminal. The caller escapes `text`.
+pub fn print_labelled(label: Label, text: &str) {
+    let name = match label {
+        Label::Error | Label::Remark => "baokit:",
+        Label::Hint => "hint:",
+        Label::Node => "note:",
+    };
+    let text = wrap::to_terminal(&Term::stderr(), text, name.len() + 1, name.len() + 1);
+    let name = if matches!(label, Label::Error) { red(name).to_string() } else { name.to_owned() };
     // A failure to print has nowhere to be reported.
-    let _ = writeln!(io::stderr(), "baokit: {}", printable(&message.to_string()));
+    let _ = writeln!(io::stderr(), "{name} {text}");
+}
+
+/// Wraps a plan or report if standard output is a terminal. Continuation lines are indented by at least `indent`.
+pub fn wrapped(text: &str, indent: usize) -> String {
+    wrap::to_terminal(&Term::stdout(), text, 0, indent)
 }
 
 /// Colours a label for standard error, if that is a terminal with colours and `NO_COLOR` isn't set.
 pub fn red(label: &str) -> impl Display {
-    let has_colour = console::Term::stderr().features().colors_supported();
+    let has_colour = Term::stderr().features().colors_supported();
     console::style(label).red().bold().force_styling(has_colour)
 }
 

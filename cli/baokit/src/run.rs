@@ -230,7 +230,7 @@ pub async fn supervise(command: Vec<OsString>, environment: Environment) -> Resu
 
 /// Parses seconds, or a duration such as `1h30m`.
 fn parse_duration(text: &str) -> Option<Duration> {
-    text.parse().map(Duration::from_secs).or_else(|_| humantime::parse_duration(text)).ok()
+    text.parse().map(Duration::from_secs).ok().or_else(|| baokit::config::parse::period(text))
 }
 
 pub fn duration(text: &str) -> Result<Duration, &'static str> {

@@ -8,7 +8,7 @@ mod resolve;
 use std::fmt::Display;
 use std::io::{self, ErrorKind, Write};
 
-use baokit::{Code, Provider, Settings};
+use baokit::{Cause, Provider, Settings};
 use clap::CommandFactory;
 use clap_complete::Shell;
 
@@ -51,7 +51,7 @@ pub async fn execute(command: Command, options: &Options, environment: &Environm
         Command::Quickstart => (quickstart::execute(options, environment).await.map(|()| 0), FAILURE),
         Command::Completions { shell } => return completions(shell, options).map(|()| 0),
     };
-    result.map_err(|error| Error::new(failure, error))
+    result.map_err(|error| error.with_exit_code(failure))
 }
 
 fn completions(shell: Shell, options: &Options) -> Result<()> {
@@ -70,7 +70,7 @@ fn missing_address(options: &Options, environment: &Environment) -> Option<baoki
         return None;
     }
     let error = Settings::from_lookup(Provider::OpenBao, |name| environment.text(name)).err()?;
-    (error.code() == Code::MissingSetting && error.subject() == Some("OPENBAO_URL")).then_some(error)
+    (error.known_cause() == Some(Cause::NoAddress)).then_some(error)
 }
 
 /// Creates a client without sending a request to a configured server.

@@ -1,12 +1,11 @@
 //! Prints the client's warnings.
 
 use std::collections::BTreeSet;
-use std::io::{self, Write};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use log::{Level, LevelFilter, Log, Metadata, Record};
 
-use crate::output::printable;
+use crate::output;
 
 /// The log target of a warning that is printed only once, although every read of `--watch` causes it.
 pub const ONCE: &str = "baokit::once";
@@ -24,7 +23,7 @@ impl Log for Warnings {
 
     fn log(&self, record: &Record<'_>) {
         if self.enabled(record.metadata()) {
-            let message = crate::error::reword(&record.args().to_string());
+            let message = record.args().to_string();
             let is_once = record.target() == ONCE || message.starts_with("OPTIONAL_SECRET_MISSING");
             if is_once && !PRINTED.lock().unwrap_or_else(PoisonError::into_inner).insert(message.clone()) {
                 return;
@@ -75,6 +74,5 @@ fn held() -> MutexGuard<'static, Option<Vec<String>>> {
 }
 
 fn print(message: &str) {
-    // A failure to print has nowhere to be reported.
-    let _ = writeln!(io::stderr(), "baokit: warning: {}", printable(message));
+    output::note(format_args!("warning: {message}"));
 }

@@ -66,14 +66,16 @@ impl Snapshot {
     /// # Errors
     /// Fails if the file is unreadable, damaged, truncated, or not an OpenBao snapshot.
     pub async fn open(path: impl AsRef<Path>) -> Result<Self> {
-        let path = path.as_ref().to_owned();
-        spawn_blocking(move || Self::read(path)).await.map_err(|_| interrupted())?
+        let path = path.as_ref();
+        Self::verify(path, &path.display().to_string(), "choose another snapshot").await
     }
 
-    fn read(path: PathBuf) -> Result<Self> {
-        let archive = Archive::read(&path).map_err(|reason| {
-            Error::new(format!("{} can't be used: {reason}", path.display()), "choose another snapshot")
-        })?;
+    /// Like [`Self::open`]. If the file is damaged, the error calls it `name`, and gives this `advice`.
+    async fn verify(path: &Path, name: &str, advice: &str) -> Result<Self> {
+        let copy = path.to_owned();
+        let archive = spawn_blocking(move || Archive::read(&copy)).await.map_err(|_| interrupted())?;
+        let archive = archive.map_err(|reason| Error::new(format!("{name} can't be used: {reason}"), advice))?;
+        let path = path.to_owned();
         let bytes = fs::metadata(&path).map_err(|error| Error::file("read", &path, &error))?.len();
         let taken = UNIX_EPOCH + Duration::from_secs(archive.taken);
         Ok(Self { path, bytes, taken, index: archive.meta.index, archive })
@@ -190,7 +192,9 @@ async fn save(client: &Client, to: &Path, reason: &str) -> Result<Snapshot> {
             done => done.map_err(download_failed)?,
         };
         done.0.sync_all().map_err(|error| Error::file("write", file.path(), &error))?;
-        let snapshot = Snapshot::open(file.path()).await.map_err(|error| download_damaged(&error, file.path()))?;
+        // Don't name the temporary file, which is deleted before the user sees the error.
+        let snapshot = Snapshot::verify(file.path(), "the download", "run the command again").await;
+        let snapshot = snapshot.map_err(|error| error.during(NOT_SAVED))?;
         if snapshot.index >= before.raft_applied_index {
             return persist_snapshot(file, snapshot, to, &cluster_id(client, &url).await?, reason);
         }
@@ -208,12 +212,6 @@ fn download_failed(mut error: baokit::Error) -> Error {
         );
     }
     Error::from(error).during(NOT_SAVED)
-}
-
-/// Rewords a failed verification of the `temporary` file, which is deleted before the user sees the error.
-fn download_damaged(error: &Error, temporary: &Path) -> Error {
-    let what = error.what().replace(&temporary.display().to_string(), "the download");
-    Error::new(what, "run the command again").during(NOT_SAVED)
 }
 
 /// Renames a verified temporary file to its final path.

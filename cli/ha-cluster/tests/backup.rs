@@ -152,7 +152,7 @@ fn check_invalid_commands(dir: &TestDir, backup: &BackupDir, foreign: &str) {
     fs::write(backup.path("share.json"), "\"s.secret\"").unwrap();
     let output = dir.run(["restore", &backup.path("good.snap"), "--keys", &backup.path("share.json")]);
     assert!(output.err.contains("share.json") && !output.err.contains("s.secret"), "{}", output.err);
-    for wrong in ["1", "0s", "h", "1M"] {
+    for wrong in ["1", "0s", "h", "1M", "18446744073709551615s 1000000000ns"] {
         assert_eq!(dir.run(["snapshot", "--every", wrong]).status, Some(2), "{wrong}");
     }
 }

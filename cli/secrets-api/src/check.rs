@@ -104,7 +104,13 @@ fn for_operator(error: &Error) -> String {
             "check that OpenBao is up, and that its policy grants this service the KVv2 path in SECRETS_STORE"
         }
         Code::PdpUnreachable => "check that the PDP is up, and that PDP_URL and its credential are correct",
+        _ if error.core().is_some_and(may_lack_ca) => "if OpenBao's CA is private, set OPENBAO_CACERT to its file",
         _ => return error.to_string(),
     };
-    error.to_string().replace(error.code().advice(), advice)
+    if error.has_default_advice() { error.clone().with_advice(advice).to_string() } else { error.to_string() }
+}
+
+fn may_lack_ca(error: &baokit::Error) -> bool {
+    let is_tls = error.code() == baokit::Code::TlsFailed && !error.is_for_vault();
+    is_tls && matches!(error.known_cause(), None | Some(baokit::Cause::UntrustedIssuer))
 }

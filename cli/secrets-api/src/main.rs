@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use baokit::config::FromSettings;
 use baokit::service::{AuditQueue, EnforcerBuilder, ServerSettings as Settings, variable_names};
-use baokit::{Builder, Client, Code, Enforcer, SecretsApi};
+use baokit::{Builder, Client, Enforcer, SecretsApi};
 use baokit_core::config::CacheConfig;
 use baokit_devserver::DevServer;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -197,7 +197,7 @@ fn print_line(text: &str) {
 
 /// Returns `true` if the error means that `OPENBAO_URL` is not set.
 fn is_missing_url(error: &baokit::Error) -> bool {
-    error.code() == Code::MissingSetting && error.subject() == Some("OPENBAO_URL")
+    error.known_cause() == Some(baokit::Cause::NoAddress)
 }
 
 /// Builds a client for the configured cluster, or for a new in-memory server if none is configured.

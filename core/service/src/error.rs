@@ -6,16 +6,12 @@ use std::borrow::Cow;
 use std::fmt;
 use std::time::Duration;
 
-use baokit_core::Family;
+use baokit_core::{Cause, Family};
 
 use crate::providers::is_file;
 
 /// A `Result` whose error type defaults to [`Error`].
 pub type Result<T, E = Error> = std::result::Result<T, E>;
-
-/// The advice for a readiness probe that timed out. No setting extends its timeout.
-pub(crate) const PROBE_ADVICE: &str =
-    "check that OpenBao and its load balancer are reachable, and not hung or overloaded";
 
 macro_rules! codes {
     ($( $(#[doc = $doc:literal])+ $name:ident = $text:literal, $status:literal, $kind:literal, $advice:literal; )+) => {
@@ -179,6 +175,11 @@ impl Error {
     /// [`Display`](fmt::Display) includes them, for the host's log.
     pub(crate) fn public_message(&self) -> String {
         let code = self.code();
+        // The service's own credential or connection failed, so the code's advice would blame the caller's.
+        if matches!(code, Code::Core(baokit_core::Code::AuthenticationFailed | baokit_core::Code::TlsFailed)) {
+            let reason = "the service can't connect or log in to its backend";
+            return format!("{code}: {reason}; the operator should check the service's log");
+        }
         let (subject, reason) = match &*self.inner {
             _ if self.hides_details => (None, None),
             Inner::Own { .. }
@@ -188,7 +189,7 @@ impl Error {
             }
             Inner::Own { .. } => return self.to_string(),
             // The probe's own timeout names no node, and its code's advice wouldn't help.
-            Inner::Core(error) if error.advice() == PROBE_ADVICE => return self.to_string(),
+            Inner::Core(error) if error.known_cause() == Some(Cause::SlowProbe) => return self.to_string(),
             Inner::Core(error) => match (error.code().family(), error.code()) {
                 (Family::Server | Family::Transport, _) => (None, None),
                 // The wrapping token is the service's, so the caller can't finish the request.
@@ -263,6 +264,16 @@ impl Error {
         match &*self.inner {
             Inner::Own { code, advice, .. } => advice.unwrap_or(code.advice()),
             Inner::Core(error) => error.advice(),
+        }
+    }
+
+    /// Returns `true` unless [`with_advice`](Self::with_advice) has replaced the default.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_default_advice(&self) -> bool {
+        match &*self.inner {
+            Inner::Own { advice, .. } => advice.is_none(),
+            Inner::Core(error) => error.has_default_advice(),
         }
     }
 

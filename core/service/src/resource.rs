@@ -117,7 +117,7 @@ impl ResourceGuard {
         if let Some(foreign) = ForeignUri::parse(text, &self.providers, version)? {
             return self.foreign(foreign, mount);
         }
-        match self.parsing().mount(mount).parse_ref(text)? {
+        match self.parsing().mount(mount).parse_ref(text).map_err(explain_scheme)? {
             SecretRef::Pointer(pointer) if version.is_none() => {
                 let pointer = Resource::Pointer(pointer);
                 self.check(&pointer).map(|()| pointer)
@@ -144,7 +144,7 @@ impl ResourceGuard {
             }
             mount => (prefix, mount),
         };
-        let prefix = self.parsing().mount(mount).parse_prefix(text)?;
+        let prefix = self.parsing().mount(mount).parse_prefix(text).map_err(explain_scheme)?;
         Ok(Resource::Prefix(self.of(prefix.provider()).admit_prefix(prefix)?))
     }
 
@@ -174,7 +174,7 @@ impl ResourceGuard {
 
     fn check_limit(&self, resource: &Resource) -> Result<()> {
         let Some(limit) = &self.limit else { return Ok(()) };
-        // The default advice names the client's list, which already has the mount.
+        // The client's own list already has the mount, so name the one that lacks it.
         let advise = |error: CoreError| match error.code() {
             CoreCode::TenantMountMismatch => {
                 error.with_advice("correct the mount, or add it to TENANT_ALLOWED_MOUNTS if this tenant may use it")
@@ -226,6 +226,15 @@ impl ResourceGuard {
         let foreign = Resource::Foreign(uri);
         self.check(&foreign).map(|()| foreign)
     }
+}
+
+/// Replaces the advice for an unknown scheme, because a service can have more providers than a client.
+fn explain_scheme(error: CoreError) -> CoreError {
+    if error.code() == CoreCode::UnsupportedEngine && error.has_default_advice() {
+        return error
+            .with_advice("check the URI's scheme, such as openbao+kv2://, or add that provider to the service");
+    }
+    error
 }
 
 /// Returns the URI of the path `prefix` below `mount`.

@@ -23,7 +23,7 @@ use super::metadata::Metadata;
 use super::object::Object;
 use super::time::deserialize_timestamp;
 use super::{Availability, Call, Fields, Observation, Parser, RequestSpec, RetrySafety, ServerResponse};
-use crate::error::{Code, Error, Reason, Result};
+use crate::error::{Cause, Code, Error, Reason, Result};
 use crate::http::Method;
 use crate::secret::{MAX_DEPTH, Secret, SecretValue, check_depth};
 use crate::uri::KV1_ADVICE;
@@ -68,18 +68,19 @@ impl<'a> SecretLocation<'a> {
         [self.mount, "/metadata/", self.path].concat()
     }
 
-    /// Returns a hint for a missing secret whose path looks copied from a policy or an API URL.
-    pub fn hint(self) -> Option<String> {
-        let part = ["data/", "metadata/"].into_iter().find(|part| self.path.starts_with(part))?;
-        Some(format!("the path begins with {part}, which baokit adds to the API path automatically; leave it out"))
+    /// Returns the `data/` or `metadata/` that starts the path, if it looks copied from a policy or an API URL.
+    pub fn copied_endpoint(self) -> Option<&'static str> {
+        ["data/", "metadata/"].into_iter().find(|part| self.path.starts_with(part))
     }
 
     /// Returns the error for a read of this secret, named `name`, that found nothing. The server responds the same way
     /// for a folder, and for a secret in a KVv1 mount.
     pub fn not_found_error(self, name: String) -> Error {
         let error = Error::new(Code::SecretNotFound).about(name);
-        let error = error.with_hint("for a folder use list, and for a KVv1 mount openbao+kv1://");
-        self.hint().into_iter().fold(error, Error::because)
+        match self.copied_endpoint() {
+            Some(endpoint) => error.because(format!("baokit adds {endpoint} itself")).caused_by(Cause::CopiedApiPath),
+            None => error,
+        }
     }
 
     /// Returns `true` if the request could reach a secret in another mount.

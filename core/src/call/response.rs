@@ -4,18 +4,20 @@
 //! matched against the fixed [`phrases`] of OpenBao and Vault, and the error shows the matching phrase.
 
 mod phrases;
+mod rejections;
 
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use super::object::Object;
-use super::{Bearer, RequestSpec, approval};
+use super::{RequestSpec, approval};
 use crate::error::{Code, Error, Reason, Result};
 use crate::http::{Method, Response};
 use crate::secret::{JsonError, SecretValue, from_json, parse_json};
 use phrases::{
     BATCH_REJECTED, DATABASE_UNREACHABLE, INLINE_FAILED, INLINE_MFA, INLINE_PREFIX, NO_SUCH_PATH, PHRASES, Phrase,
 };
+pub(crate) use rejections::BARE_LOGIN_DENIAL;
 
 /// A body larger than this isn't treated as an OpenBao error.
 const MAX_ERROR_BYTES: usize = 64 * 1024;
@@ -149,25 +151,11 @@ impl ErrorClass {
                 return error.with_hint("a standby does that if a proxy removes X-Vault-Inconsistent");
             }
             (_, 429) => (Code::RateLimited, "the server returned 429".to_owned()),
-            (Self::Phrase { phrase, .. }, _) => return error(phrase.code).with_reason(phrase.reason.clone()),
-            (Self::InvalidToken, _) => {
-                let reason = match spec.bearer {
-                    Bearer::None if spec.path().starts_with("auth/") => BARE_LOGIN_DENIAL,
-                    Bearer::None => "the server requires a token",
-                    Bearer::Client | Bearer::Token(_) => {
-                        "the server rejected the token: it is unknown, expired or revoked, its entity is disabled, or \
-                         it is bound to other addresses (CIDR)"
-                    }
-                };
-                (Code::AuthenticationFailed, reason.to_owned())
+            (Self::Phrase { phrase, .. }, _) => {
+                return error(phrase.code).with_reason(phrase.reason.clone()).caused_by(phrase.cause);
             }
-            (Self::MissingCapability, _)
-                if matches!(spec.path(), "auth/token/lookup-self" | "auth/token/renew-self") =>
-            {
-                let error = error(Code::PermissionDenied).because("the token's policies don't allow it");
-                return error.with_advice("use a token that has the default policy");
-            }
-            (Self::MissingCapability, _) => (Code::PermissionDenied, "the token's policies don't allow it".to_owned()),
+            (Self::InvalidToken, _) => return rejections::invalid_token(spec),
+            (Self::MissingCapability, _) => return rejections::missing_capability(spec),
             _ if is_outage(status) => {
                 let message = format!("the server, or a proxy in front of it, returned {status}");
                 return error(Code::ServerError)
@@ -182,7 +170,10 @@ impl ErrorClass {
             (Self::Document | Self::Foreign, _) => {
                 (Code::MalformedAnswer, format!("the response ({status}) isn't OpenBao's"))
             }
-            (_, 403) => (Code::PermissionDenied, "the server returned 403".to_owned()),
+            (_, 403) => {
+                let error = error(Code::PermissionDenied).because("the server returned 403");
+                return error.with_advice("check the path, and the token's policies");
+            }
             (_, 404) => (Code::NotFound, "nothing exists at this path".to_owned()),
             (_, 405) => (Code::NotSupported, "the server returned 405".to_owned()),
             (_, 400..=499) => (Code::RequestRejected, format!("the server returned {status}")),
@@ -191,9 +182,6 @@ impl ErrorClass {
         error(code).because(reason)
     }
 }
-
-/// The reason for a login's 403 that has no message but "permission denied".
-pub(crate) const BARE_LOGIN_DENIAL: &str = "the login was refused, or no auth method is mounted there";
 
 /// Returns `true` if `status` indicates a sealed node, or a proxy that has timed out or has no backend. Cloudflare uses
 /// 520 to 530 for such failures.
@@ -209,7 +197,7 @@ fn outage_advice(status: u16) -> &'static str {
             "check the server's TLS settings and certificate: Cloudflare rejects one that has expired, lacks the \
              host's name, or is from a private CA"
         }
-        _ => Code::ServerError.advice(),
+        _ => "check that the servers behind this address are running and unsealed",
     }
 }
 

@@ -9,7 +9,7 @@ use super::login::LoginSettings;
 use super::lookup::RawSetting;
 use super::table::{SETTINGS, Setting};
 use super::{CacheConfig, ClientCertificate, MAX_NODES, Origin, Pem, Settings, Values, Warning, WarningCode, parse};
-use crate::error::{Code, Error, Result};
+use crate::error::{Cause, Code, Error, Result};
 use crate::login::Login;
 use crate::uri::Provider;
 use crate::uri::tenant::TenantGuard;
@@ -72,9 +72,10 @@ impl Draft {
     /// setting.
     pub fn finish(self) -> Result<Settings> {
         let has_environment = self.has_environment;
+        let is_for_vault = self.values.provider == Provider::HashiCorp;
         self.into_settings().map_err(|error| match error.code() {
             Code::MissingSetting if !has_environment => error.with_advice(NO_ENVIRONMENT_ADVICE),
-            _ => error,
+            _ => error.for_vault(is_for_vault),
         })
     }
 
@@ -105,7 +106,7 @@ impl Draft {
             return Err(invalid("cache_ttl", "cache_stale_if_error is set without it"));
         }
         if self.urls.is_empty() {
-            return Err(missing(format!("{prefix}_URL"), "url"));
+            return Err(missing(format!("{prefix}_URL"), "url").caused_by(Cause::NoAddress));
         }
         let is_agent = self.urls_key.ends_with("_AGENT_ADDR") || self.urls.iter().all(|node| node.socket().is_some());
         if let Some(file) = self.login.take_cli_token_file() {
@@ -115,11 +116,8 @@ impl Draft {
         self.login.prefix = prefix;
         let Some((credential, ignored_token)) = self.login.resolve(is_agent)? else {
             let error = missing(format!("{prefix}_TOKEN, or {prefix}_ROLE_ID and {prefix}_SECRET_ID"), "token");
-            return Err(if self.values.is_via_secrets_api {
-                error
-            } else {
-                error.with_advice(self.login.stored_login_advice())
-            });
+            let error = if has_environment { error.because("no credential is set") } else { error };
+            return Err(error.caused_by(Cause::NoCredential));
         };
         let login = Login::from(&credential);
         self.check_secrets_api(&login)?;

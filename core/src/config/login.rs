@@ -280,12 +280,12 @@ impl LoginSettings {
         Ok(credential)
     }
 
-    /// Returns the advice for the error that a credential is missing. It explains how to use the token that
-    /// `baokit login` stores, because the libraries don't read that file automatically.
-    pub fn stored_login_advice(&self) -> &'static str {
+    /// Explains how to use the token that `baokit login` stores, because the libraries don't read that file
+    /// automatically.
+    fn stored_login_advice(&self) -> &'static str {
         match self.prefix {
-            "OPENBAO" => "set a credential; after `baokit login`, set OPENBAO_TOKEN_FILE=$HOME/.vault-token",
-            _ => "set a credential; after `baokit login`, set HASHICORP_TOKEN_FILE=$HOME/.vault-token",
+            "OPENBAO" => "unset it, run `baokit login`, and set OPENBAO_TOKEN_FILE=$HOME/.vault-token",
+            _ => "unset it, run `baokit login`, and set HASHICORP_TOKEN_FILE=$HOME/.vault-token",
         }
     }
 

@@ -21,6 +21,21 @@ pub fn boolean(text: &str) -> Result<bool, &'static str> {
     }
 }
 
+/// Parses a command's argument such as `90s` or `1h 30m`. Returns `None` if it is invalid, or longer than any real one.
+#[doc(hidden)]
+#[must_use]
+pub fn period(text: &str) -> Option<Duration> {
+    // humantime panics if the sum is exactly 2^64 seconds. These limits keep it far below that.
+    const MAX_LENGTH: usize = 64;
+    const MAX_DIGITS: usize = 10;
+    let mut numbers = text.split(char::is_alphabetic);
+    let is_short = |number: &str| number.bytes().filter(u8::is_ascii_digit).count() <= MAX_DIGITS;
+    if text.len() > MAX_LENGTH || !numbers.all(is_short) {
+        return None;
+    }
+    humantime::parse_duration(text).ok()
+}
+
 /// Parses a boolean variable of OpenBao's Go client, which also accepts `t` and `f`.
 pub(super) fn go_boolean(text: &str) -> Result<bool, &'static str> {
     match text {

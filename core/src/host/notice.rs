@@ -50,10 +50,11 @@ notices! {
         /// [`Client::hide_names`](crate::Client::hide_names).
         uri: &'a str,
     },
-    /// No node has responded to this client yet. It keeps retrying until the deadline, because the nodes may still be
-    /// starting. The message begins with the connection's error, and ends with this code.
+    /// No request of this client has succeeded yet, and the nodes are unreachable, sealed or without a leader. It keeps
+    /// retrying until the deadline, because they may still be starting. The message begins with the error, and ends
+    /// with this code. It is reported once.
     ///
-    /// If the server should be running, check its address and port.
+    /// If the server should be ready, follow the error's advice.
     NotReached = "NOT_REACHED" {
         /// The error, including the node that was contacted last.
         error: &'a str,

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use secrecy::{ExposeSecret, SecretString};
 
-use crate::error::{Code, Error, Result};
+use crate::error::{Cause, Code, Error, Result};
 use crate::host::{Host, within};
 use crate::http::{Failure, FailureKind};
 use crate::identity::{AwsLogin, IdentityToken, is_outage};
@@ -18,6 +18,9 @@ use crate::uri::path::Mount;
 pub(crate) const TOKEN_FUNCTION_NAME: &str = "the function that returns the token";
 pub(crate) const JWT_FUNCTION_NAME: &str = "the function that returns the JWT";
 pub(crate) const LOGIN_FUNCTION_NAME: &str = "the login function";
+
+/// The advice if loading a credential timed out.
+pub(crate) const SLOW_SOURCE_ADVICE: &str = "check that the credential's source responds, or raise the timeout";
 
 /// The bounds of the backoff for an unavailable identity service. The pause doubles with each failure.
 const MIN_BACKOFF: Duration = Duration::from_millis(250);
@@ -131,6 +134,11 @@ impl Loader {
         }
     }
 
+    /// Returns `true` for an application's function that returns the token itself.
+    pub fn is_token_function(&self) -> bool {
+        matches!(self, Self::Function(_, TOKEN_FUNCTION_NAME) | Self::Host(TOKEN_FUNCTION_NAME))
+    }
+
     fn is_identity_service(&self) -> bool {
         matches!(self, Self::Identity(_) | Self::Aws(_))
     }
@@ -147,10 +155,11 @@ impl Loader {
         } else {
             Code::AuthenticationFailed
         };
-        let mut error = Error::new(code).about(self.name().to_owned());
+        let cause = self.is_token_function().then_some(Cause::TokenFunction);
+        let mut error = Error::new(code).about(self.name().to_owned()).caused_by(cause);
         if code == Code::DeadlineExceeded {
             // The default advice is about a node, but none was contacted.
-            error = error.with_advice("check that the credential's source responds, or raise the timeout");
+            error = error.with_advice(SLOW_SOURCE_ADVICE);
         }
         failure.advice.into_iter().fold(error, Error::with_advice).because(failure.into_reason())
     }

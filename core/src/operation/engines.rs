@@ -89,12 +89,7 @@ impl<H: Host> Operation<'_, H> {
         {
             response = Box::pin(self.confirm_rejection(&call.spec, response)).await?;
         }
-        let result = call.parse(response.0).map_err(|error| match error.code() {
-            // Replace the default advice, which refers to KVv2 paths.
-            Code::PermissionDenied => error.with_advice("grant the capability on this path"),
-            _ => error,
-        });
-        Ok(self.annotate_result(result, response.1)?.0)
+        Ok(self.annotate_result(call.parse(response.0), response.1)?.0)
     }
 }
 

@@ -77,6 +77,8 @@ impl RetryingRequest {
         let is_success = error_response.is_none();
         if is_success {
             session.nodes.may_have_stray_path = false;
+            // A sealed node reports its status too.
+            session.nodes.warns_of_outage &= self.spec.is_node_status;
         }
         self.record_duration(session, now);
         let freshness = self.record_index(session, &response, is_success);

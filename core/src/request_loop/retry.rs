@@ -244,16 +244,17 @@ impl RetryingRequest {
         }
     }
 
-    /// Has the host log the last failure if no node has ever responded, because the address may be wrong.
+    /// Has the host log the last failure if no request has succeeded yet, because waiting may be in vain.
     fn report_first_outage(&self, session: &mut Session, now: Duration) {
         let Some(cause) = &self.last_error else { return };
         // Skip the notice close to the deadline, because the call is about to return the same error.
         let is_deadline_near = self.deadline.saturating_sub(now) < ATTEMPT_TIMEOUT;
-        if is_deadline_near || !session.nodes.never_responded {
+        if is_deadline_near || !session.nodes.warns_of_outage {
             return;
         }
         session.nodes.never_responded = false;
-        session.first_outage = Some(self.with_node(session, cause.clone()));
+        session.nodes.warns_of_outage = false;
+        session.first_outage = Some(self.with_node(session, cause.clone().without_subject()));
     }
 
     /// Returns `true` if the request's outcome should update the node's health. Returns `false` if the caller chose the
@@ -274,7 +275,11 @@ impl RetryingRequest {
     }
 
     /// Backs off before the next round of attempts.
-    fn back_off(&mut self, session: &Session, now: Duration) -> Progress {
+    fn back_off(&mut self, session: &mut Session, now: Duration) -> Progress {
+        // A 503 with `Retry-After` doesn't open the circuit, so the request sleeps instead of waiting for it.
+        if self.throttled.is_some() && self.last_error.as_ref().is_some_and(Error::is_outage) {
+            self.report_first_outage(session, now);
+        }
         let left = self.deadline.saturating_sub(now);
         let is_rate_limited = self.last_error.as_ref().is_some_and(|error| error.code() == Code::RateLimited);
         let wait = match self.throttled.take() {
@@ -328,7 +333,7 @@ impl RetryingRequest {
         let error = Error::new(cause.code())
             .about(self.spec.path().to_owned())
             .with_reason(Reason::Outage(cause.as_cause_of(effect).into()))
-            .with_advice(cause.advice());
+            .advised_like(cause);
         Some(session.nodes.annotate_error(error, *node, 0))
     }
 }

@@ -10,7 +10,7 @@ use crate::session::Session;
 use crate::timeouts::{ATTEMPT_TIMEOUT, ExpiredLimit, InitialLimit, Limits};
 
 const CONNECT_TIMEOUT_ADVICE: &str =
-    "check the address, DNS, and any firewall or proxy; on a slow link, raise the timeout (timeout, OPENBAO_TIMEOUT)";
+    "check the address, DNS, and any firewall or proxy; on a slow link, raise the timeout (OPENBAO_TIMEOUT)";
 
 const HIDDEN_TLS_ADVICE: &str = "check the address, the network and the server's certificate: this runtime reports \
                                  an untrusted certificate, such as one from a private CA, as a lost connection";

@@ -12,9 +12,9 @@ use crate::call::{Bearer, ServerResponse};
 use crate::error::{Code, Error, Reason, Result};
 use crate::host::Now;
 use crate::jitter::Jitter;
-use crate::login::LoginStep;
+use crate::login::{LoginStep, SLOW_SOURCE_ADVICE};
 use crate::session::Session;
-use crate::session::token::{Generation, LoginPurpose, RenewalOutcome, TokenAction};
+use crate::session::token::{Generation, LoginPurpose, RenewalOutcome, TokenAction, explain_new_token};
 use crate::timeouts::RequestKind;
 
 impl CallState {
@@ -46,8 +46,11 @@ impl CallState {
                 Ok(TokenAction::Wait(waiter, limit)) => {
                     let left = self.request.deadline.saturating_sub(now);
                     if left.is_zero() {
-                        let error = self.error(Code::DeadlineExceeded);
-                        return self.finish(session, Err(error.because("timed out waiting for a login")));
+                        let mut error = self.error(Code::DeadlineExceeded).because("timed out waiting for a login");
+                        if session.tokens.has_token_loader() {
+                            error = error.with_advice(SLOW_SOURCE_ADVICE);
+                        }
+                        return self.finish(session, Err(error));
                     }
                     self.phase = Phase::Waiting(waiter.clone());
                     return Step::Wait(waiter, limit.min(left));
@@ -240,6 +243,8 @@ impl CallState {
             self.request.has_new_token = true;
             return self.get_token_then_send(session, now);
         }
+        let is_from_new_login = self.request.has_new_token && session.tokens.logs_in() && !session.tokens.is_inline();
+        let error = if is_from_new_login { explain_new_token(error) } else { error };
         // With inline authentication, some endpoints deny even a valid credential. So record a credential failure only
         // if the denial also started the login backoff.
         let is_credential_at_fault =
@@ -248,6 +253,6 @@ impl CallState {
             session.tokens.failure = Some((error.clone(), now));
         }
         let error = session.tokens.backoff.explain(now, error);
-        self.finish(session, Err(session.tokens.add_wrapping_token_hint(error)))
+        self.finish(session, Err(error))
     }
 }

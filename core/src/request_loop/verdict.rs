@@ -5,18 +5,9 @@ use std::time::Duration;
 
 use crate::call::response::{ErrorClass, is_outage};
 use crate::call::{Bearer, RequestSpec, approval, secrets_api};
-use crate::error::{Code, Error, Reason, TIMEOUT_ADVICE};
+use crate::error::{Cause, Code, Error, Reason, TIMEOUT_ADVICE};
 use crate::http::{Failure, FailureKind, Method, Response, Transfer};
 use crate::timeouts::ExpiredLimit;
-
-const TLD_WILDCARD_ADVICE: &str = "a wildcard is only valid before two or more labels: issue a certificate that \
-                                     lists the host, or set OPENBAO_TLS_SERVER_NAME to another name in this one";
-
-const CLIENT_CERTIFICATE_ADVICE: &str = "the server requires a valid client certificate from a CA that it trusts: set \
-    client_certificate_pem and client_key_pem, or OPENBAO_CLIENT_CERT and OPENBAO_CLIENT_KEY";
-
-/// The advice if only one side uses TLS. The code's own advice is about certificates.
-const SCHEME_ADVICE: &str = "correct the scheme or the port of the address";
 
 /// The responses of OpenBao, nginx and Apache to a plain HTTP request on a TLS port.
 const HTTP_ON_TLS_PORT_MESSAGES: [&str; 3] = [
@@ -136,9 +127,10 @@ pub(super) fn classify_response(spec: &RequestSpec, response: &Response) -> Verd
         return Verdict::Refused(error_response);
     }
     if status == 400 && HTTP_ON_TLS_PORT_MESSAGES.iter().any(|phrase| response.body_contains(phrase)) {
-        let reason = "the port expects TLS: use https://";
+        let reason = "the port expects TLS";
         let error = Error::new(Code::TlsFailed).about(spec.path().to_owned()).because(reason);
-        return Verdict::AttemptError(AttemptError::at_node(Executed::No, error.with_advice(SCHEME_ADVICE)));
+        let error = error.with_advice("use https:// in the address");
+        return Verdict::AttemptError(AttemptError::at_node(Executed::No, error));
     }
     if error_response == ErrorClass::InvalidToken && status == 403 && matches!(spec.bearer, Bearer::Client) {
         return Verdict::TokenRejected(error_response.into_error(spec, status));
@@ -226,23 +218,32 @@ pub(super) fn classify_failure(spec: &RequestSpec, failure: Failure) -> AttemptE
         FailureKind::Timeout => (Code::DeadlineExceeded, Executed::Maybe, true),
     };
     let is_unfinished_transfer = spec.transfer.is_some() && failure.kind() == FailureKind::Timeout;
+    let cause = match failure.kind() {
+        FailureKind::Tls if mentions_tld_wildcard(failure.reason()) => Some(Cause::TldWildcard),
+        _ => failure.known_cause(),
+    };
     let advice = match failure.kind() {
         _ if is_unfinished_transfer => Some(TIMEOUT_ADVICE),
-        _ if failure.is_about_client_certificate => Some(CLIENT_CERTIFICATE_ADVICE),
-        FailureKind::NotTls => Some(SCHEME_ADVICE),
-        FailureKind::Tls if mentions_tld_wildcard(failure.reason()) => Some(TLD_WILDCARD_ADVICE),
+        FailureKind::NotTls => Some("use http:// in the address, or the TLS port"),
+        // A host's advice for a TLS failure is about CAs, so drop it if the cause is known to be another.
+        FailureKind::Tls if cause.is_some_and(|cause| cause != Cause::UntrustedIssuer) => None,
         _ => failure.advice,
     };
     let is_withheld =
         matches!(failure.kind(), FailureKind::NotSigned | FailureKind::Denied | FailureKind::RequestLimit);
     let to_reason = if is_withheld { Reason::NotSent } else { Reason::Message };
     let reason = match failure.kind() {
-        FailureKind::NotTls => "the port doesn't use TLS: use http://, or the TLS port".into(),
+        FailureKind::NotTls => "the port doesn't use TLS".into(),
         FailureKind::NotHttp => "the server's response isn't HTTP: if it is a TLS port, use https://".into(),
         _ if is_unfinished_transfer => "the deadline passed before the transfer was complete".into(),
+        _ if cause == Some(Cause::UntrustedIssuer) => "the certificate's issuer isn't trusted".into(),
+        _ if cause == Some(Cause::ClientCertificate) => {
+            format!("the server requires a valid client certificate ({})", failure.reason()).into()
+        }
         _ => failure.clone().into_reason(),
     };
-    let error = Error::new(code).about(spec.path().to_owned()).with_reason(to_reason(reason)).with_source(failure);
+    let error = Error::new(code).about(spec.path().to_owned()).with_reason(to_reason(reason));
+    let error = error.caused_by(cause).with_source(failure);
     let error = match advice {
         Some(advice) => error.with_advice(advice),
         None => error,

@@ -35,6 +35,10 @@ pub(crate) struct Nodes {
     pub disconnect: Option<Origin>,
     /// `true` until a node responds, or until the host has been warned that no node responds.
     pub never_responded: bool,
+    /// `true` until a request succeeds, or until the host has been warned of an outage.
+    pub warns_of_outage: bool,
+    /// Whether the client's provider is HashiCorp Vault.
+    pub is_for_vault: bool,
     /// `true` until a request succeeds. Until then, a path in a node's address may be what causes an error.
     pub may_have_stray_path: bool,
     /// The randomly chosen node that serves this client's reads if the consistency setting is `session`.
@@ -77,6 +81,8 @@ impl Nodes {
             order,
             disconnect: None,
             never_responded: true,
+            warns_of_outage: true,
+            is_for_vault: false,
             may_have_stray_path: true,
             home: None,
             home_retry_at: None,
@@ -148,6 +154,7 @@ impl Nodes {
 
     /// Adds the node's address and the number of attempts to an error.
     pub fn annotate_error(&self, error: Error, node: Option<NodeId>, attempts: u32) -> Error {
+        let error = error.for_vault(self.is_for_vault);
         let Some(origin) = node.and_then(|node| self.origin(node)) else { return error };
         let error = error.at(origin.as_str(), attempts);
         if self.may_have_stray_path && !origin.prefix().is_empty() { explain_stray_path(error) } else { error }
@@ -279,6 +286,7 @@ impl Nodes {
 /// missing secret, and to `/v1/kv/v1/…` as for a missing mount.
 fn explain_stray_path(error: Error) -> Error {
     match error.code() {
+        _ if error.known_cause().is_some() => error,
         Code::NotFound | Code::MountNotFound | Code::NotSupported | Code::UnsupportedEngine => {
             error.with_advice(STRAY_PATH_ADVICE)
         }

@@ -12,6 +12,7 @@ use secrecy::SecretString;
 
 use self::lease::{Lease, LookupSchedule};
 use self::rejections::Rejections;
+pub(crate) use self::rejections::explain_new_token;
 use crate::call::auth::{LeasedAuth, Renewal, RequestAuth, lookup_token_lease, renew_token};
 use crate::config::Credential;
 use crate::error::{Code, Error, Result};
@@ -126,8 +127,6 @@ pub(crate) struct Tokens {
     /// The number of unwrap requests that got no response. If nonzero, this client may have spent its wrapping token
     /// itself, so a spent token doesn't imply theft.
     pub lost_unwraps: u32,
-    /// Whether a server has accepted any token of this client.
-    was_accepted: bool,
     /// The error and time of the last failure: either a login failed, or the server rejected a token that can't be
     /// replaced.
     pub failure: Option<(Error, Duration)>,
@@ -158,7 +157,6 @@ impl Tokens {
             rejected_token: None,
             next_gateway_eviction: Duration::ZERO,
             lost_unwraps: 0,
-            was_accepted: false,
             failure: None,
         };
         if let Some(token) = initial_token {

@@ -157,7 +157,8 @@ impl TenantGuard {
                 if let Some(advice) = engine.api_path_advice(mount) {
                     return Err(error.because(api_path_correction(mount, name)).with_advice(advice));
                 }
-                let reason = format!("a mount of this engine must be listed with its scheme, as \"{entry}\"");
+                let reason =
+                    format!("{} must list a mount of this engine with its scheme, as \"{entry}\"", self.mounts_setting);
                 return Err(error.because(reason));
             }
         }

@@ -85,7 +85,8 @@ impl TenantGuard {
         // In `token@legacy/app`, the part before the mount may be a credential, so don't quote it.
         let first = names.split('/').next().and_then(|first| first.rsplit('@').next()).unwrap_or_default();
         let entry = excerpt(&format!("{scheme}:{first}"));
-        let reason = format!("a mount of this engine must be listed with its scheme, as \"{entry}\"");
+        let reason =
+            format!("{} must list a mount of this engine with its scheme, as \"{entry}\"", self.mounts_setting);
         Err(Error::new(Code::TenantMountMismatch).about(format!("mount \"{entry}\"")).because(reason))
     }
 }

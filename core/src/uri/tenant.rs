@@ -9,7 +9,7 @@ use std::ops::Deref;
 
 use super::path::Mount;
 use super::{SecretPrefix, SecretUri, excerpt, grammar, longest_mount_length, strip_provider};
-use crate::error::{Code, Error, Result};
+use crate::error::{Cause, Code, Error, Result};
 
 /// The maximum length of a tenant ID, in bytes.
 pub const MAX_TENANT_ID: usize = 128;
@@ -54,7 +54,7 @@ pub struct TenantGuard {
     tenant: Box<str>,
     mounts: Vec<Mount>,
     /// The setting or parameter that lists the mounts; errors name it.
-    mounts_setting: &'static str,
+    pub(super) mounts_setting: &'static str,
     /// Whether mount checks are left to the server. If so, this guard admits URIs and prefixes with any mount.
     is_left_to_server: bool,
 }
@@ -186,17 +186,21 @@ impl TenantGuard {
     fn mount_not_allowed_error(&self, mount: &str) -> Error {
         let tenant = excerpt(&self.tenant);
         let list = self.mounts_setting;
+        let name = excerpt(mount.rsplit('@').next().unwrap_or_default());
+        let error = Error::new(Code::TenantMountMismatch).about(format!("mount \"{name}\""));
+        if self.mounts.is_empty() {
+            let error = error.because(format!("no mount is allowed for tenant \"{tenant}\""));
+            if list == MOUNTS_VARIABLE {
+                return error.caused_by(Cause::NoMounts);
+            }
+            return error.with_advice("list it in allowed_mounts");
+        }
         let below = self.mounts.iter().find(|allowed| allowed.wire().starts_with(&format!("{mount}/")));
         let reason = match below {
             Some(below) => format!("{list} allows tenant \"{tenant}\" only \"{}\" there", excerpt(below.wire())),
-            None if self.mounts.is_empty() => {
-                let in_code = if list == MOUNTS_VARIABLE { " (allowed_mounts in code)" } else { "" };
-                format!("{list}{in_code} is unset or empty, so tenant \"{tenant}\" may not use any mount")
-            }
             None => format!("{list} doesn't allow it for tenant \"{tenant}\""),
         };
-        let mount = mount.rsplit('@').next().unwrap_or_default();
-        Error::new(Code::TenantMountMismatch).about(format!("mount \"{}\"", excerpt(mount))).because(reason)
+        error.because(reason)
     }
 }
 

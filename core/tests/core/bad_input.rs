@@ -299,7 +299,7 @@ fn patch_rejects_non_object_and_names_missing_permission() {
     assert_error(world.run(client.kv2_patch("secret", "app", &scalar, None)), Code::InvalidValue, &names);
     assert!(world.seen().is_empty());
     // The token has neither `patch` nor `update`, so the fallback write fails too.
-    let names = ["secret/data/app", "mount/data/"];
+    let names = ["secret/data/app", "don't allow create or update"];
     assert_error(world.run(client.kv2_patch("secret", "app", &data(), None)), Code::PermissionDenied, &names);
     let methods: Vec<_> = world.seen().iter().map(|seen| seen.method).collect();
     assert_eq!(methods, [Method::Get, Method::Patch, Method::Post]);

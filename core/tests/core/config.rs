@@ -601,9 +601,9 @@ fn missing_allowed_mounts_are_named_as_cause() {
         builder.build().unwrap().admit_prefix("openbao+kv2://secret/").unwrap_err().to_string()
     };
     let in_code = message(builder());
-    assert!(in_code.contains(" allowed_mounts is unset or empty"), "{in_code}");
+    assert!(in_code.ends_with("no mount is allowed for tenant \"dev\"; list it in allowed_mounts"), "{in_code}");
     let unset = message(SettingsBuilder::from_lookup(Provider::OpenBao, |_| None).url(URL).token("token"));
-    assert!(unset.contains("TENANT_ALLOWED_MOUNTS (allowed_mounts in code) is unset or empty"), "{unset}");
+    assert!(unset.ends_with("list it in allowed_mounts or TENANT_ALLOWED_MOUNTS"), "{unset}");
     let other = message(builder().allowed_mounts(["kv"]));
-    assert!(!other.contains("unset"), "{other}");
+    assert!(!other.contains("no mount is allowed"), "{other}");
 }

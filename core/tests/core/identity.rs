@@ -239,11 +239,9 @@ fn misconfigured_identity_is_named_with_its_remedy() {
 }
 
 #[test]
-fn error_without_credential_names_the_stored_login() {
-    for variables in [&[][..], &[("OPENBAO_AUTH_METHOD", "oidc")]] {
-        let error = from_variables(variables).build().unwrap_err().to_string();
-        assert!(error.contains("`baokit login`") && error.contains("OPENBAO_TOKEN_FILE"), "{error}");
-    }
+fn error_for_an_interactive_method_names_the_stored_login() {
+    let error = from_variables(&[("OPENBAO_AUTH_METHOD", "oidc")]).build().unwrap_err().to_string();
+    assert!(error.contains("`baokit login`") && error.contains("OPENBAO_TOKEN_FILE"), "{error}");
 }
 
 #[test]

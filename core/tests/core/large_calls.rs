@@ -144,7 +144,10 @@ fn advice_fits_the_call() {
 
     let world = World::new(|_| permission_denied());
     let error = rewrap(&world, &transit_client(&world, 1), &ciphertexts(1)).unwrap_err();
-    assert_eq!((error.code(), error.advice()), (Code::PermissionDenied, "grant the capability on this path"));
+    assert_eq!(
+        (error.code(), error.reason()),
+        (Code::PermissionDenied, Some("the token's policies don't allow create or update"))
+    );
 
     let (world, client) = World::new(|_| Reply::Fail(FailureKind::Connect)).and_client(1);
     let error = world.run(client.copy(FROM, TO, false)).unwrap_err();

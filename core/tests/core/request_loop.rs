@@ -314,9 +314,33 @@ fn client_waits_for_server_to_start_and_warns_once() {
         assert!(notices[0].contains("(node http") && notices[0].contains("retrying for up to"), "{notices:?}");
         assert!(notices[0].ends_with(" s (NOT_REACHED)"), "{notices:?}");
     }
-    let (world, client) = World::new(|_| errors(503, "Vault is sealed")).and_client(3);
-    world.run(client.read(URI)).unwrap_err();
-    assert!(world.notices().is_empty(), "a server that responds causes no warning");
+}
+
+#[test]
+fn unavailable_server_causes_one_early_warning_unless_a_request_has_succeeded() {
+    let outages: [fn() -> Reply; 3] = [
+        || errors(503, "Vault is sealed"),
+        || raw(503, "text/html", b"<html>No server is available</html>".to_vec()),
+        || retry_after(raw(503, "text/html", b"<html>No server is available</html>".to_vec()), "2"),
+    ];
+    for outage in outages {
+        let (world, client) = World::new(move |_| outage()).with_status(outage).and_client(3);
+        let early_notices = async {
+            baokit_core::Host::sleep(&world, 5 * SECOND).await;
+            world.notices()
+        };
+        let (result, notices) = world.run(futures_util::future::join(client.read(URI), early_notices));
+        assert!(result.is_err() && world.elapsed() > 20 * SECOND, "the retries continue");
+        assert!(notices.len() == 1 && notices[0].ends_with("(NOT_REACHED)"), "{notices:?} before {result:?}");
+        world.run(client.read(URI)).unwrap_err();
+        assert_eq!(world.notices(), notices);
+
+        let (world, client) = World::new(move |seen| if seen.at < SECOND { secret(1) } else { outage() }).and_client(3);
+        world.run(client.read(URI)).unwrap();
+        world.pass(1);
+        world.run(client.read(URI)).unwrap_err();
+        assert_eq!(world.notices(), [""; 0]);
+    }
 }
 
 #[test]

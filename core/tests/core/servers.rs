@@ -78,7 +78,7 @@ fn rejected_token_error_lists_possible_causes() {
     let error = world.run(world.client(World::settings(1)).read(URI)).unwrap_err();
     let output = error.to_string();
     assert_eq!(error.code(), Code::AuthenticationFailed);
-    assert!(["expired", "entity is disabled", "CIDR"].iter().all(|cause| output.contains(cause)), "{output}");
+    assert!(["expired", "revoked", "wrapping token"].iter().all(|cause| output.contains(cause)), "{output}");
 }
 
 #[test]

@@ -111,20 +111,17 @@ fn log_out_accepts_batch_token_and_revoke_self_rejects_it() {
 }
 
 #[test]
-fn error_suggests_wrapping_token_as_cause_until_a_request_succeeds() {
-    let denials: [fn() -> Reply; 2] = [permission_denied, || errors(403, "permission denied")];
-    for denial in denials {
-        let world = World::new(move |seen| if seen.target.contains("public") { secret(1) } else { denial() });
-        let (world, client) = world.and_client(1);
-        let value = SecretValue::from(value!("new"));
-        let hints = || {
-            let errors = [world.run(client.read(URI)).err(), world.run(client.write(URI, value.clone())).err()];
-            errors.map(|error| error.unwrap().to_string().contains("wrapping token"))
-        };
-        assert_eq!(hints(), [true; 2]);
-        world.run(client.read("openbao+kv2://secret/public")).unwrap();
-        assert_eq!(hints(), [false; 2]);
-    }
+fn denial_names_the_capability_and_only_a_rejection_mentions_wrapping() {
+    let (world, client) = World::new(|_| permission_denied()).and_client(1);
+    let read = world.run(client.read(URI)).unwrap_err();
+    assert_eq!(read.reason(), Some("the token's policies don't allow read"));
+    let write = world.run(client.kv2_write("secret", "app", &SecretValue::from(value!({})), None)).unwrap_err();
+    assert_eq!(write.reason(), Some("the token's policies don't allow create or update"));
+    assert!(!format!("{read} {write}").contains("wrap"), "{read} {write}");
+
+    let (world, client) = World::new(|_| errors(403, "permission denied")).and_client(1);
+    let rejected = world.run(client.read(URI)).unwrap_err();
+    assert!(rejected.to_string().contains("a spent wrapping token"), "{rejected}");
 }
 
 #[test]

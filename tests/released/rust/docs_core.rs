@@ -385,7 +385,7 @@ fn error_error() {
     assert_eq!(error.code().as_str(), "SECRET_NOT_FOUND");
     assert_eq!(
         error.to_string(),
-        "SECRET_NOT_FOUND: secret/app/api; check the path and that the mount is KVv2, or write the secret first",
+        "SECRET_NOT_FOUND: secret/app/api; check the path; for a folder use list, and for a KVv1 mount openbao+kv1://",
     );
 }
 

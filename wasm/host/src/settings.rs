@@ -10,8 +10,8 @@ use crate::login::Supplier;
 use crate::values::{js_error, pairs};
 
 /// Replaces the advice of `TLS_FAILED` if the CA settings, which it names, would be rejected.
-pub(crate) const TLS_ADVICE: &str = "check the address and port, the certificate's names and dates, and that the \
-    runtime trusts the private CA (NODE_EXTRA_CA_CERTS in Node and Bun, DENO_CERT in Deno)";
+pub(crate) const TLS_ADVICE: &str = "make the runtime trust a private CA (NODE_EXTRA_CA_CERTS in Node and Bun, \
+    DENO_CERT in Deno), or check the certificate's names and dates";
 
 #[wasm_bindgen]
 extern "C" {

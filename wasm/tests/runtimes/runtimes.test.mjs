@@ -246,6 +246,11 @@ row("Deno", "unprocessed HTTP/2 requests", async () => {
   cleanups.push(() => server.close());
   return run("env", `DENO_CERT=${ca}`, ...RUNTIMES.Deno, "unprocessed.mjs", `https://127.0.0.1:${server.address().port}`);
 });
+row("Deno", "a missing client certificate", async () => {
+  const { ca, key, cert } = await certificates("mutual");
+  const tls = { key: readFileSync(key), cert: readFileSync(cert), ca: readFileSync(ca), requestCert: true };
+  return run("env", `DENO_CERT=${ca}`, ...RUNTIMES.Deno, "client-certificate.mjs", await serve(forward, tls));
+});
 row(NODE, "the remedy for ulimit -v", () => {
   const limited = ["sh", "-c", 'ulimit -v 4000000 && exec "$@"', "sh", process.execPath];
   return run("env", ...VARIABLES, ...limited, "--disable-wasm-trap-handler", "read.mjs");

@@ -109,7 +109,10 @@ async fn probe(client: &Client, node: &Origin) -> Node {
             Node { url, health: Some(health), leader, clock_ahead, ..Node::default() }
         }
         Err(error) => {
-            Node { url, is_tls_refused: error.code() == Code::TlsFailed, error: error.to_string(), ..Node::default() }
+            let is_tls_refused = error.code() == Code::TlsFailed;
+            // The finding has its own fix, which takes the place of default advice.
+            let error = if error.has_default_advice() { error.without_advice() } else { error.to_string() };
+            Node { url, is_tls_refused, error, ..Node::default() }
         }
     }
 }

@@ -149,7 +149,7 @@ pub(super) fn examine(name: &str, text: &str) -> SettingsReport {
 /// Returns the variable whose unresolved reference, such as `${MOUNTS}`, may be the cause of `error`, if there is one.
 fn unresolved_cause<'a>(key: &'a str, error: &Error, unresolved: &BTreeSet<String>) -> Option<&'a str> {
     const OF_RULES: [&str; 3] = ["TENANT_ALLOWED_MOUNTS", "TENANT_ID", "FILE_ALLOWED_NAMES"];
-    let is_about_prefix = key == "SECRETS_POLICY" && error.reason().is_some_and(|reason| reason.contains(": prefix: "));
+    let is_about_prefix = error.known_cause() == Some(crate::Cause::RulePrefix);
     let dependencies = OF_RULES.into_iter().filter(|_| is_about_prefix);
     std::iter::once(key).chain(dependencies).find(|key| unresolved.contains(*key))
 }

@@ -3,6 +3,7 @@
 use std::error::Error as StdError;
 use std::{io, iter};
 
+use baokit_core::Cause;
 use baokit_core::http::{Failure, FailureKind};
 
 use crate::threads::NoThread;
@@ -37,7 +38,20 @@ pub(super) fn failure(error: &reqwest::Error) -> Failure {
     } else {
         FailureKind::AfterSend
     };
-    Failure::new(kind, reason)
+    Failure::new(kind, reason).caused_by(causes(error).filter_map(rustls_error).find_map(certificate_problem))
+}
+
+/// Returns why the server's certificate was rejected, if it is one of the common causes.
+fn certificate_problem(error: &rustls::Error) -> Option<Cause> {
+    use rustls::CertificateError as Problem;
+    let rustls::Error::InvalidCertificate(problem) = error else { return None };
+    match problem {
+        Problem::UnknownIssuer => Some(Cause::UntrustedIssuer),
+        Problem::NotValidForName | Problem::NotValidForNameContext { .. } => Some(Cause::WrongHostName),
+        Problem::Expired | Problem::ExpiredContext { .. } => Some(Cause::CertificateDates),
+        Problem::NotValidYet | Problem::NotValidYetContext { .. } => Some(Cause::CertificateDates),
+        _ => None,
+    }
 }
 
 /// Returns `true` if the host name wasn't resolved because no thread could be started.

@@ -126,12 +126,12 @@ fn open(folder: &Path, name: &str) -> Result<File> {
             Ok(_) => Err(denied(NOT_REGULAR)),
         };
     }
-    let cause = if path.is_symlink() {
-        "the file is a symlink whose target doesn't exist"
+    let (cause, advice) = if path.is_symlink() {
+        ("the file is a symlink whose target doesn't exist", "create the target, or correct the symlink")
     } else {
-        "the store's folder has no file with this name: create or mount it, or correct FILE_MOUNT_PATH"
+        ("the store's folder has no file with this name", "create or mount it, or correct FILE_MOUNT_PATH")
     };
-    Err(core_error(baokit_core::Code::SecretNotFound).because(cause))
+    Err(core_error(baokit_core::Code::SecretNotFound).because(cause).with_advice(advice))
 }
 
 /// Opens a resolved path one segment at a time, so that a symlink created after it was resolved can't leave the folder.

@@ -51,7 +51,7 @@ async fn print_error_of_unreachable_server() {
 fn unreachable_server_error_names_an_ignored_proxy() {
     let output =
         child("networks::print_error_of_unreachable_server", &[("HTTPS_PROXY", "http://ada:hunter2@127.0.0.1:2")]);
-    assert!(output.contains("HTTPS_PROXY is set") && !output.contains("hunter2"), "{output}");
+    assert!(output.contains("ignores HTTPS_PROXY") && !output.contains("hunter2"), "{output}");
     let output = child("networks::print_error_of_unreachable_server", &[]);
     assert!(output.contains("SERVER_UNREACHABLE") && !output.contains("HTTPS_PROXY"), "{output}");
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use baokit::uri::Engine;
 use baokit::uri::path::SecretPath;
-use baokit::{Client, Code, ParseOptions, Provider, TenantGuard};
+use baokit::{Cause, Client, Code, ParseOptions, Provider, TenantGuard};
 use serde_json::Value;
 
 use crate::error::{Error, Result};
@@ -76,10 +76,8 @@ pub async fn discover(client: &Client, uris: &[impl AsRef<str>]) -> Result<Clien
 /// Returns the entries that allow the mounts of `paths`. Fails if a mount has the wrong engine.
 async fn containing(client: &Client, paths: BTreeSet<(String, Version)>) -> Result<Vec<String>> {
     let (mut found, mut unknown) = (Vec::new(), BTreeSet::new());
-    if paths.is_empty() {
-        return Ok(found);
-    }
-    let Some(mut mounts) = list(client).await? else { return Ok(found) };
+    let Some((first, _)) = paths.first() else { return Ok(found) };
+    let Some(mut mounts) = list(client, first).await? else { return Ok(found) };
     for (path, version) in paths.iter().filter_map(|(path, it)| Some((wire(path.trim_end_matches('/'))?, *it))) {
         let first = path.split('/').next().unwrap_or_default().to_owned();
         // The list omits the mounts of other namespaces.
@@ -102,8 +100,10 @@ async fn containing(client: &Client, paths: BTreeSet<(String, Version)>) -> Resu
 }
 
 /// Lists the mounts that the token has access to. Returns `None` if a proxy blocks the endpoint.
-pub async fn list(client: &Client) -> Result<Option<Mounts>> {
-    let Some(data) = get(client, ENDPOINT).await? else { return Ok(None) };
+///
+/// Errors name `subject`, which is what the user asked for.
+pub async fn list(client: &Client, subject: &str) -> Result<Option<Mounts>> {
+    let Some(data) = get(client, ENDPOINT, subject).await? else { return Ok(None) };
     let mounts = data.get("secret").and_then(Value::as_object).into_iter().flatten();
     Ok(Some(mounts.filter_map(|(path, mount)| describe(path, mount)).collect()))
 }
@@ -134,7 +134,7 @@ pub fn reject_roles(tenant: &TenantGuard, uris: &[impl AsRef<str>]) -> Result<()
 
 /// Returns the mount that contains `path`, and its type.
 async fn look_up(client: &Client, path: &str) -> Result<Option<(String, String)>> {
-    let Some(data) = get(client, &format!("{ENDPOINT}/{path}")).await? else { return Ok(None) };
+    let Some(data) = get(client, &format!("{ENDPOINT}/{path}"), path).await? else { return Ok(None) };
     let Some(mount) = data.get("path").and_then(Value::as_str) else { return Ok(None) };
     // The path of a mount in another namespace starts at the root.
     let below = client.settings().namespace().and_then(|namespace| mount.strip_prefix(namespace)?.strip_prefix('/'));
@@ -142,12 +142,18 @@ async fn look_up(client: &Client, path: &str) -> Result<Option<(String, String)>
     Ok(spellings.find(|(mount, _)| format!("{path}/").starts_with(&format!("{mount}/"))))
 }
 
-async fn get(client: &Client, endpoint: &str) -> Result<Option<Value>> {
+async fn get(client: &Client, endpoint: &str, subject: &str) -> Result<Option<Value>> {
     match client.request("GET", endpoint, None).await {
         Ok(response) => Ok(response.expose().get("data").cloned()),
-        Err(error) if matches!(error.code(), Code::PermissionDenied | Code::NotFound) => Ok(None),
+        Err(error) if is_blocked(&error) => Ok(None),
+        Err(error) if error.subject() == Some(endpoint) => Err(error.about(subject.to_owned()).into()),
         Err(error) => Err(error.into()),
     }
+}
+
+fn is_blocked(error: &baokit::Error) -> bool {
+    let is_refused = matches!(error.code(), Code::PermissionDenied | Code::NotFound);
+    is_refused && error.known_cause() != Some(Cause::UnknownNamespace)
 }
 
 fn describe(path: &str, mount: &Value) -> Option<(String, String)> {
@@ -180,7 +186,8 @@ fn check_kind(mount: &str, kind: &str, path: &str) -> Result<()> {
         _ if rest.starts_with("creds/") => Err(uri::not_stored(Engine::Lease, &format!("{mount}/{name}"))),
         _ => {
             let reason = format!("{mount} is a {kind} mount, not KVv2");
-            Err(baokit::Error::new(Code::UnsupportedEngine).about(path.to_owned()).because(reason).into())
+            let error = baokit::Error::new(Code::UnsupportedEngine).about(path.to_owned()).because(reason);
+            Err(error.with_advice("name a KVv2 mount: `baokit list` shows their types").into())
         }
     }
 }

@@ -2,10 +2,8 @@
 
 use std::time::Duration;
 
-use baokit::{Client, Code, Provider};
+use baokit::{Client, Code};
 use tokio::time::sleep;
-
-use crate::environment::Environment;
 
 const MIN_PAUSE: Duration = Duration::from_secs(1);
 /// How long it takes to notice a new login after a rejection.
@@ -39,15 +37,6 @@ impl Source {
             Some(_) => Self::Login,
         }
     }
-}
-
-/// Returns the variable of a token that is [`Source::Given`].
-pub fn variable(provider: Provider, environment: &Environment) -> Option<&'static str> {
-    let names = match provider {
-        Provider::HashiCorp => ["HASHICORP_TOKEN", "VAULT_TOKEN", "BAO_TOKEN"],
-        _ => ["OPENBAO_TOKEN", "BAO_TOKEN", "VAULT_TOKEN"],
-    };
-    names.into_iter().find(|name| environment.text(name).is_some())
 }
 
 /// Runs until the client is closed, or the task is dropped.

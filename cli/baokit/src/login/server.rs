@@ -1,13 +1,13 @@
 //! The requests of a login. They never carry a credential from the environment.
 
-use baokit::{Builder, Client, Code, Provider, Request, SecretValue, Settings};
+use baokit::{Builder, Cause, Client, Code, Provider, Request, SecretValue, Settings};
 use baokit_core::is_token_replaced;
 use base64ct::{Base64UrlUnpadded, Encoding};
 use serde_json::Value;
 
 use crate::connection::Options;
 use crate::environment::Environment;
-use crate::error::{DENIED, Error, FAILURE, Result};
+use crate::error::{DENIED, Error, FAILURE, Result, describe_connection};
 
 /// The number of characters that an error shows of another party's message.
 const MAX_MESSAGE: usize = 400;
@@ -30,9 +30,10 @@ impl Server {
         if options.dev || options.secrets_api.is_some() {
             return Err(Error::usage("only OpenBao itself has logins: remove --dev and --secrets-api"));
         }
+        describe_connection(environment, false);
         match Builder::from_lookup(Provider::OpenBao, |name| environment.text(name)).without_credential().build() {
             Ok(client) => Ok(Some(Self(client))),
-            Err(error) if error.code() == Code::MissingSetting && error.subject() == Some("OPENBAO_URL") => Ok(None),
+            Err(error) if error.known_cause() == Some(Cause::NoAddress) => Ok(None),
             Err(error) => Err(error.into()),
         }
     }

@@ -16,7 +16,7 @@ pub struct Delete {
     /// A secret, or with -r a folder; ?version=N selects another version
     pub uri: String,
     #[command(flatten)]
-    folder: folder::Options,
+    pub folder: folder::Options,
     #[command(flatten)]
     confirmation: folder::Confirmation,
 }
@@ -32,7 +32,7 @@ pub struct Undelete {
     #[command(flatten)]
     pub selection: Selection,
     #[command(flatten)]
-    folder: folder::Options,
+    pub folder: folder::Options,
     /// With -r, which needs it: restores the secrets that were deleted at most this long ago, such as 1h
     #[arg(long, value_name = "DURATION", requires = "recursive", value_parser = within)]
     within: Option<Duration>,

@@ -52,9 +52,15 @@ struct Changed<'a> {
     keys: Vec<(Difference, String)>,
 }
 
+impl Arguments {
+    /// Returns the second argument, unless it is a number: `rollback` takes a version there.
+    pub fn new_path(&self) -> Option<&String> {
+        self.new.as_ref().filter(|new| new.parse::<u64>().is_err())
+    }
+}
+
 pub async fn execute(client: &Client, arguments: &Arguments) -> Result<()> {
-    // `rollback` takes a version there.
-    if arguments.new.as_ref().is_some_and(|new| new.parse::<u64>().is_ok()) {
+    if arguments.new.is_some() && arguments.new_path().is_none() {
         return Err(Error::usage("the second argument must be a path: to compare a version, write 'PATH?version=N'"));
     }
     let old = Location::parse(client, &arguments.old)?;
@@ -149,10 +155,7 @@ async fn read(client: &Client, location: &Location) -> Result<Secrets> {
 }
 
 fn with_folder_hint(error: baokit::Error) -> Error {
-    match error.code() {
-        Code::SecretNotFound => error.because("if it is a folder, end the URI with a slash").into(),
-        _ => error.into(),
-    }
+    Error::from(error).with_folder_hint("for a folder, end the path with a slash")
 }
 
 impl<'a> Changed<'a> {

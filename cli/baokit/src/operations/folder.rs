@@ -95,7 +95,7 @@ impl<'a> Mode<'a> {
 
     /// Prints the plan, and then the server, which a long plan would otherwise push out of view.
     fn show(self, plan: &str) -> Result<()> {
-        match output::print(output::printable_lines(plan)) {
+        match output::print(output::wrapped(&output::printable_lines(plan), 2)) {
             // A closed pipe usually ends the command with 0, which would report changes that never happened.
             Err(error) if error.is_silent() && !self.is_dry_run => {
                 Err(Error::new(FAILURE, "standard output was closed, so nothing was changed: redirect it to a file"))

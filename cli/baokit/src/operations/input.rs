@@ -76,7 +76,14 @@ impl Input {
         let text = decode(&bytes)?;
         if key.is_none() || self.parse_json {
             let json = not_empty(text.strip_prefix(BOM).unwrap_or(text))?;
-            let value = baokit_core::from_json(json.as_bytes())?;
+            let value = baokit_core::from_json(json.as_bytes()).map_err(|error| {
+                let advice = match key {
+                    _ if json.trim_start().starts_with(['{', '[']) => "correct the JSON",
+                    Some(_) => "correct the JSON, or remove --parse-json to store text",
+                    None => "to store text in one key, use write and add #KEY to the path",
+                };
+                error.about(uri.to_owned()).with_advice(advice)
+            })?;
             require_exact_integers(json)?;
             return Ok(value);
         }

@@ -20,7 +20,8 @@ pub fn as_argument(name: &str) -> String {
 /// Prints the mounts that the token has access to and the tenant may use.
 pub async fn mounts(client: &Client, format: Format) -> Result<()> {
     let blocked = || Error::new(FAILURE, "the mounts can't be listed here: name one, as in `baokit list secret/`");
-    let mounts = if client.settings().is_via_secrets_api() { None } else { mounts::list(client).await? };
+    let mounts =
+        if client.settings().is_via_secrets_api() { None } else { mounts::list(client, "the list of mounts").await? };
     let (mut mounts, tenant) = (mounts.ok_or_else(blocked)?, client.settings().tenant());
     mounts.retain(|path, kind| {
         let entry = if kind == "kv2" { path.clone() } else { format!("openbao+{kind}:{path}") };

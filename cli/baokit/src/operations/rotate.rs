@@ -52,7 +52,7 @@ pub struct Rotate {
 
 /// Parses an age. It needs a unit, because `30` would more likely mean days than seconds.
 pub fn period(text: &str) -> Result<Duration, &'static str> {
-    humantime::parse_duration(text).map_err(|_| "use a duration with a unit, such as 23h or 30d")
+    baokit::config::parse::period(text).ok_or("use a duration with a unit, such as 23h or 30d")
 }
 
 pub async fn execute(client: &Client, arguments: &Rotate, environment: &Environment) -> Result<()> {

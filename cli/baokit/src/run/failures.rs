@@ -14,7 +14,7 @@ enum Cause {
     Outage,
     /// It fails every reference, and its message counts down to the next login attempt.
     RejectedLogin,
-    Other(String),
+    Other(Vec<String>),
 }
 
 impl Failures {
@@ -38,7 +38,6 @@ impl Cause {
         if error.is_rejected_login() {
             return Self::RejectedLogin;
         }
-        // The node and the number of attempts vary too.
-        Self::Other(error.to_string().split(" (node ").next().unwrap_or_default().to_owned())
+        Self::Other(error.facts())
     }
 }

@@ -8,7 +8,10 @@ use super::{missing_address, open, print};
 use crate::connection::Options;
 use crate::environment::Environment;
 use crate::error::{Error, Result};
-use crate::streams;
+use crate::{output, streams};
+
+/// The width of the report's first column.
+const SEVERITY_WIDTH: usize = 9;
 
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
@@ -50,6 +53,6 @@ pub async fn execute(arguments: Arguments, options: &Options, environment: &Envi
         facts.ask(&connection.client).await;
     }
     let report = facts.report();
-    print(if json { report.to_json() } else { report.to_string() })?;
+    print(if json { report.to_json() } else { output::wrapped(&report.to_string(), SEVERITY_WIDTH) })?;
     Ok(report.exit_status())
 }

@@ -135,10 +135,10 @@ async fn write_secrets(
                 is_empty = false;
             }
             Err(_) if location.is_folder() => skipped += 1,
-            Err(error) if error.code() == Code::SecretNotFound => {
-                return Err(Failure::Source(error.because("if it is a folder, end the URI with a slash").into()));
+            Err(error) => {
+                let error = Error::from(error).with_folder_hint("for a folder, end the path with a slash");
+                return Err(Failure::Source(error));
             }
-            Err(error) => return Err(Failure::Source(error.into())),
         }
     }
     match location.folder() {

@@ -30,7 +30,7 @@ fn read_without_token(fixture: &Fixture) -> Command {
 #[test]
 fn token_file_is_the_last_resort() {
     let fixture = with_secrets();
-    read_without_token(&fixture).finish().failure(2, "bao login");
+    read_without_token(&fixture).finish().failure(2, "baokit login");
     for content in ["root", "root\n", "\u{feff}root\r\n"] {
         fixture.file(".vault-token", content);
         assert_eq!(read_without_token(&fixture).finish().success(), "value");

@@ -44,7 +44,7 @@ fn exit_code_tells_differences_from_failures() {
         ("secret/app secret/missing", 3, "SECRET_NOT_FOUND"),
         ("secret/app?version=9", 3, "VERSION_NOT_FOUND"),
         ("secret/team/one", 3, "only one version"),
-        ("secret/team secret/team", 3, "end the URI with a slash"),
+        ("secret/team secret/team", 3, "end the path with a slash"),
         ("secret/taem/ secret/taem/", 3, "no secrets"),
         ("secret/team/", 2, "second path"),
         ("secret/team/ secret/app", 2, "with a folder"),

@@ -12,7 +12,24 @@ fn stale_token_names_its_variable() {
     for name in ["OPENBAO_TOKEN", "BAO_TOKEN", "VAULT_TOKEN"] {
         let mut command = fixture.command(&["read", "secret/app"]);
         command.env_remove("BAO_TOKEN").env("VAULT_TOKEN", "hunter2").env(name, "hunter2");
-        assert!(!command.finish().failure(4, &format!("the token in {name} ")).contains("hunter2"));
+        assert!(!command.finish().failure(4, &format!("the token in {name},")).contains("hunter2"));
+    }
+}
+
+#[test]
+fn duration_that_overflows_is_a_usage_error() {
+    let fixture = Fixture::new();
+    for line in [
+        "undelete -r secret/app/ --within",
+        "rotations secret/app/ --max-age",
+        "rotate secret/app#key --generate --if-older-than",
+        "rotate secret/app#key --apply true --test true --timeout",
+        "run --watch --interval",
+        "run --stop-timeout",
+    ] {
+        let mut command = fixture.command(&[]);
+        command.args(line.split(' ')).arg("18446744073709551615s 1000000000ns");
+        command.finish().failure(2, "use a duration");
     }
 }
 

@@ -144,7 +144,7 @@ fn stored_login_is_read_again_after_a_rejection() {
         let mut process = command.env("KEY", KEY).start();
         process.wait_for("one");
         fixture.api("POST", "auth/token/revoke", json!({"token": first}));
-        process.wait_for("bao login");
+        process.wait_for("baokit login");
         fixture.put("app", json!({"key": "two"}));
         fixture.file(".vault-token", fixture.token(POLICY));
         assert_eq!(process.wait().success(), "one\ntwo\n");
@@ -190,7 +190,7 @@ fn exit_on_failure_stops_the_command_when_its_lease_expires() {
 }
 
 #[test]
-fn message_for_an_expired_token_is_short() {
+fn message_for_an_expired_token_suggests_a_login() {
     let real = Real::new();
     let created = real.post("auth/token/create", json!({"policies": ["default"]}));
     let token = created["auth"]["client_token"].as_str().unwrap();
@@ -200,14 +200,14 @@ fn message_for_an_expired_token_is_short() {
         for arguments in [&["read", KEY][..], &["run", "--watch", "true"]] {
             let mut command = real.command(arguments);
             command.env("BAO_TOKEN", variable).env("TENANT_ALLOWED_MOUNTS", mounts).env("KEY", KEY);
-            let message = command.finish().failure(4, "`bao login`");
-            assert!(message.split_whitespace().count() <= 25 && !message.contains(token), "{message}");
+            let message = command.finish().failure(4, "`baokit login`");
+            assert!(message.lines().count() == 1 && !message.contains(token), "{message}");
         }
     }
 }
 
 #[test]
-fn wrapping_token_is_named_as_a_cause_and_works_as_a_wrapped_secret_id() {
+fn spent_wrapping_token_is_named_as_a_cause_and_works_as_a_wrapped_secret_id() {
     let real = Real::new();
     real.write("secret/app", json!({"key": "one"}));
     let [role_id, _] = approle(real.server.address());
@@ -217,7 +217,10 @@ fn wrapping_token_is_named_as_a_cause_and_works_as_a_wrapped_secret_id() {
         bao.env("BAO_ADDR", real.server.url()).finish().success()
     };
     for arguments in [&["read", KEY][..], &["list", "secret/"], &["run", "--from=secret/app", "true"], &["whoami"]] {
-        real.command(arguments).env("BAO_TOKEN", wrap()).finish().failure(4, "wrapping token");
+        // The first request is an ordinary denial, which spends the token.
+        let token = wrap();
+        real.command(arguments).env("BAO_TOKEN", &token).finish().failure(4, "");
+        real.command(arguments).env("BAO_TOKEN", &token).finish().failure(4, "wrapping token");
     }
 
     let file = real.fixture.file("wrapped", format!("\u{feff}{}\r\n", wrap()));

@@ -24,7 +24,7 @@ fn quickstart_uses_in_memory_server_if_none_is_configured() {
 #[test]
 fn quickstart_uses_bao_login() {
     let fixture = Fixture::new();
-    fixture.command(&["quickstart"]).env_remove("BAO_TOKEN").finish().failure(1, "OPENBAO_TOKEN");
+    fixture.command(&["quickstart"]).env_remove("BAO_TOKEN").finish().failure(1, "BAO_TOKEN");
     fixture.file(".vault-token", fixture.server.root_token());
     fixture.command(&["quickstart"]).env_remove("BAO_TOKEN").finish().success();
     assert_eq!(fixture.get("baokit/quickstart"), json!({"user": "app", "token": "second-value"}));

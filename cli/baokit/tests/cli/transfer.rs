@@ -91,6 +91,19 @@ fn seed_reads_yaml_and_keeps_spellings() {
 }
 
 #[test]
+fn yaml_may_have_many_aliases_but_not_expand_without_limit() {
+    let fixture = Fixture::new();
+    let aliases = (0..100).map(|number| format!("key{number}: *shared\n"));
+    fixture.file("aliases.yaml", format!("first: &shared value\n{}", aliases.collect::<Vec<_>>().concat()));
+    fixture.run(&["import", APP, "aliases.yaml"]).success();
+    assert_eq!(fixture.get("app")["key99"], "value");
+
+    let levels = (1..30).map(|level| format!("a{level}: &a{level} [*a{0}, *a{0}, *a{0}]\n", level - 1));
+    fixture.file("bomb.yaml", format!("a0: &a0 [value]\n{}", levels.collect::<Vec<_>>().concat()));
+    fixture.run(&["import", "secret/bomb", "bomb.yaml"]).failure(2, "too large once expanded");
+}
+
+#[test]
 fn variables_return_to_the_keys_they_came_from() {
     let fixture = Fixture::new();
     fixture.put("app/db/main", json!({"pass-word": "old", "port": 5432}));
@@ -142,7 +155,7 @@ fn output_file_is_private_and_survives_a_failed_export() {
     fixture.run(&["export", APP, "-o", ".env.local"]).success();
     assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
     fixture.run(&["export", COPY, "-o", ".env.local"]).failure(3, "the folder has no secrets");
-    fixture.run(&["export", "openbao+kv2://secret/copy", "-o", ".env.local"]).failure(3, "end the URI with a slash");
+    fixture.run(&["export", "openbao+kv2://secret/copy", "-o", ".env.local"]).failure(3, "end the path with a slash");
     fixture.run(&["export", APP, "-o", "app.txt"]).failure(2, "--format");
     fixture.run(&["export", APP, "-o", ".", "--format=json"]).failure(1, "isn't a regular file");
     assert_eq!(fs::read_to_string(file).unwrap(), "A=1\n");

@@ -218,8 +218,8 @@ fn interval(text: &str) -> Result<Duration, &'static str> {
     if text.contains('M') {
         return Err("M is ambiguous: use m for minutes, or d for days");
     }
-    let interval = humantime::parse_duration(text.strip_prefix('+').unwrap_or(text))
-        .map_err(|_| "expected numbers with units, such as 90s, 30m, 1h30m or 1d")?;
+    let interval = baokit::config::parse::period(text.strip_prefix('+').unwrap_or(text))
+        .ok_or("expected numbers with units, such as 90s, 30m, 1h30m or 1d")?;
     if interval.is_zero() || interval.subsec_nanos() != 0 {
         return Err("expected whole seconds, and at least 1s");
     }

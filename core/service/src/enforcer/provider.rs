@@ -64,7 +64,8 @@ pub(super) async fn require_engine<H: Host>(client: &Client<H>, mount: &str, eng
     if is("/data/type", kind) && version.is_none_or(|version| is("/data/options/version", version)) {
         return Ok(());
     }
-    Err(CoreError::new(CoreCode::UnsupportedEngine).because(format!("it is not a {engine} mount")))
+    let error = CoreError::new(CoreCode::UnsupportedEngine).because(format!("it is not a {engine} mount"));
+    Err(error.with_advice("correct the mount's entry in TENANT_ALLOWED_MOUNTS"))
 }
 
 impl<H: Host, S: Store> Enforcer<H, S> {

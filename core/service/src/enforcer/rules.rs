@@ -4,6 +4,7 @@ mod lint;
 
 use std::borrow::Cow;
 
+use baokit_core::Cause;
 use serde_json::{Map, Value};
 
 use crate::caller::Caller;
@@ -37,12 +38,29 @@ pub(super) struct Rule {
     purposes: Vec<Purpose>,
 }
 
+/// Why a rule can't be read.
+enum Invalid {
+    Shape(String),
+    Prefix(Error),
+}
+
+impl From<String> for Invalid {
+    fn from(reason: String) -> Self {
+        Self::Shape(reason)
+    }
+}
+
 impl Rules {
     /// Parses a list of rules. `admit` parses a prefix and checks that the tenant may use it.
     pub fn read(rules: &Value, admit: impl Fn(&str) -> Result<Resource>) -> baokit_core::Result<Self> {
         let list = rules.as_array().ok_or_else(|| invalid_setting("the rules must be a list"))?;
         let rules = list.iter().zip(1..).map(|(rule, number)| {
-            Rule::read(number, rule, &admit).map_err(|reason| invalid_setting(format!("rule {number}: {reason}")))
+            Rule::read(number, rule, &admit).map_err(|invalid| match invalid {
+                Invalid::Shape(reason) => invalid_setting(format!("rule {number}: {reason}")),
+                Invalid::Prefix(error) => {
+                    invalid_setting(format!("rule {number}: prefix: {error}")).caused_by(Cause::RulePrefix)
+                }
+            })
         });
         rules.collect::<Result<_, _>>().map(Self)
     }
@@ -75,10 +93,10 @@ impl Rules {
 }
 
 impl Rule {
-    fn read(number: usize, rule: &Value, admit: impl Fn(&str) -> Result<Resource>) -> Result<Self, String> {
-        let fields = rule.as_object().ok_or(SHAPE)?;
+    fn read(number: usize, rule: &Value, admit: impl Fn(&str) -> Result<Resource>) -> Result<Self, Invalid> {
+        let fields = rule.as_object().ok_or_else(|| SHAPE.to_owned())?;
         if let Some(name) = fields.keys().find(|name| !FIELDS.contains(&name.as_str())) {
-            return Err(unknown_field(name));
+            return Err(unknown_field(name).into());
         }
         let missing = |name| format!("{name} is missing; {SHAPE}");
         let prefix = string(fields, "prefix")?.ok_or_else(|| missing("prefix"))?;
@@ -88,10 +106,14 @@ impl Rule {
             client: string(fields, "client")?,
             role: string(fields, "role")?,
             issuer: string(fields, "issuer")?,
-            prefix: admit(&prefix).map_err(|error| format!("prefix: {error}"))?,
+            prefix: admit(&prefix).map_err(Invalid::Prefix)?,
             purposes: purposes(fields.get("purposes").ok_or_else(|| missing("purposes"))?)?,
         };
-        if rule.identity().iter().all(|(_, name)| name.is_none()) { Err(missing("the caller")) } else { Ok(rule) }
+        if rule.identity().iter().all(|(_, name)| name.is_none()) {
+            Err(missing("the caller").into())
+        } else {
+            Ok(rule)
+        }
     }
 
     /// Returns the fields that select callers, with their values.

@@ -393,6 +393,13 @@ fn custom_provider_secret_has_one_canonical_uri() {
 }
 
 #[test]
+fn scheme_without_a_provider_suggests_adding_one() {
+    let response = Service::new(&[]).alice(&TestRequest::value("azure://secret/app"));
+    assert_eq!(response.error(), (400, "UNSUPPORTED_ENGINE"));
+    assert!(response.body["message"].as_str().unwrap().contains("add that provider"), "{}", response.body);
+}
+
+#[test]
 fn request_cancelled_at_any_point_is_audited() {
     let service = Service::new(&[]);
     service.put("app", json!({"token": "canary-value"}));

@@ -327,6 +327,24 @@ fn only_idempotent_or_unexecuted_requests_are_retried() {
 }
 
 #[test]
+fn failure_of_the_services_own_credential_is_left_to_its_operator() {
+    const ADVICE: &str = "the operator should check the service's log";
+    let web = ApiHost::new(&[]);
+    let client = web.alice();
+    for (code, is_for_operator) in [("AUTHENTICATION_FAILED", true), ("TLS_FAILED", true), ("INDETERMINATE", false)] {
+        web.faults.borrow_mut().push_back(Fault::Refused(502, code));
+        let error = web.run(client.write(TOKEN, "canary-value")).unwrap_err();
+        assert_eq!((error.code().as_str(), error.advice() == ADVICE), (code, is_for_operator), "{error}");
+    }
+
+    web.service.state.borrow_mut().bao.revoke(crate::support::scenario::CANARY_TOKEN);
+    let response = web.service.alice(&crate::support::TestRequest::value(APP));
+    assert_eq!(response.error(), (502, "AUTHENTICATION_FAILED"));
+    assert!(response.body["message"].as_str().unwrap().ends_with(ADVICE), "{}", response.body);
+    assert_eq!(web.run(client.read(TOKEN)).unwrap_err().advice(), ADVICE);
+}
+
+#[test]
 fn reads_are_monotonic_unless_secret_is_recreated() {
     let web = ApiHost::new(&[]);
     let client = web.alice();

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use crate::error::{Code, Reason};
+use crate::error::{Cause, Code, Reason};
 
 /// A fixed phrase in an OpenBao error message, and the error that it maps to.
 #[derive(Debug, PartialEq, Eq)]
@@ -11,6 +11,7 @@ pub(crate) struct Phrase {
     pub(super) code: Code,
     /// The reason that the error shows.
     pub(super) reason: Reason,
+    pub(super) cause: Option<Cause>,
     /// Whether OpenBao returns this error before executing the request. If it is the only error, nothing was changed.
     pub(super) before_execution: bool,
 }
@@ -20,12 +21,24 @@ const fn phrase(text: &'static str, code: Code) -> Phrase {
 }
 
 const fn phrase_with_reason(text: &'static str, code: Code, reason: &'static str) -> Phrase {
-    Phrase { text, code, reason: Reason::Message(Cow::Borrowed(reason)), before_execution: false }
+    Phrase { text, code, reason: Reason::Message(Cow::Borrowed(reason)), cause: None, before_execution: false }
 }
 
 const fn phrase_before_execution(text: &'static str, code: Code) -> Phrase {
     let mut phrase = phrase(text, code);
     phrase.before_execution = true;
+    phrase
+}
+
+const fn sealed() -> Phrase {
+    let mut phrase = phrase_with_reason("Vault is sealed", Code::ServerSealed, "the server is sealed");
+    phrase.before_execution = true;
+    phrase
+}
+
+const fn unknown_namespace() -> Phrase {
+    let mut phrase = phrase("namespace not found", Code::NotFound);
+    phrase.cause = Some(Cause::UnknownNamespace);
     phrase
 }
 
@@ -70,10 +83,10 @@ pub(super) static PHRASES: &[Phrase] = &[
     phrase("check-and-set parameter required for this call", Code::CasRequired),
     phrase("namespace is sealed", Code::NamespaceSealed),
     phrase("API access to this namespace has been locked", Code::NamespaceSealed),
-    phrase("no handler for route", Code::MountNotFound),
+    phrase_with_reason("no handler for route", Code::MountNotFound, "nothing is mounted there"),
     phrase("unsupported path", Code::NotSupported),
     phrase("unsupported operation", Code::NotSupported),
-    phrase_before_execution("Vault is sealed", Code::ServerSealed),
+    sealed(),
     phrase_before_execution("Vault is not initialized", Code::ServerNotInitialized),
     phrase_before_execution("local node not active but active cluster node not found", Code::NoLeader),
     phrase_before_execution("rate limit quota exceeded", Code::RateLimited),
@@ -181,13 +194,14 @@ pub(super) static PHRASES: &[Phrase] = &[
     refused_renewal("for non-stored client certificate", LOGIN_DATA_IS_MISSING),
     refused_renewal("failed to base64-decode original certificate", LOGIN_DATA_IS_MISSING),
     phrase("past the max TTL, cannot renew", Code::RequestRejected),
-    phrase("namespace not found", Code::NotFound),
+    unknown_namespace(),
     phrase("request body too large", Code::ValueTooLarge),
     phrase("value being too large", Code::ValueTooLarge),
     Phrase {
         text: "exceeded maximum number of strings",
         code: Code::ValueTooLarge,
         reason: Reason::TooManyStrings,
+        cause: None,
         before_execution: false,
     },
     phrase("refused JSON input due to high complexity", Code::ValueTooLarge),

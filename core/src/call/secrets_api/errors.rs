@@ -58,6 +58,10 @@ pub(crate) fn parse_error(spec: &RequestSpec, response: &Response) -> Option<(Er
     let known = Code::ALL.iter().copied().find(|known| known.as_str() == name);
     let code = known.unwrap_or_else(|| code_from_status(spec, response.status()));
     let error = Error::new(code).about(spec.path().to_owned()).with_retry_after(response.retry_after());
+    if response.status() == 502 && matches!(code, Code::AuthenticationFailed | Code::TlsFailed) {
+        let error = error.because("the Secrets API can't connect or log in to its backend");
+        return Some((error.with_advice("the operator should check the service's log"), false));
+    }
     let error = match REJECTIONS.iter().find(|(key, ..)| *key == name || Some(*key) == kind) {
         Some((_, reason, advice)) => error.because(*reason).with_advice(advice),
         None => error.because(format!("the Secrets API returned {}", response.status())),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::LoginSettings;
 use crate::config::draft::invalid;
 use crate::config::{Credential, SERVICE_ACCOUNT_TOKEN};
-use crate::error::{Code, Error, Result};
+use crate::error::{Cause, Code, Error, Result};
 use crate::identity::{self, AwsLogin, IdentityToken};
 use crate::login::{Loader, Method, Source, check_secret, check_token};
 use crate::uri::path::Mount;
@@ -125,12 +125,14 @@ fn build_role_id(settings: &LoginSettings, _: &str) -> Result<Credential> {
     if !settings.has("auth_method") {
         // A role ID alone probably means that the secret ID was forgotten. Report it as missing, instead of falling
         // back to a token.
-        let reason = if role_id.is_variable() {
-            "a role without secret IDs needs AUTH_METHOD=approle"
-        } else {
-            "role_id is set without it; a role without secret IDs needs auth_method approle"
-        };
-        settings.require_for("secret_id", "role_id").map_err(|error| error.because(reason))?;
+        settings.require_for("secret_id", "role_id").map_err(|error| {
+            let error = error.because(format!("{} is set without it", role_id.key));
+            if role_id.is_variable() {
+                error.caused_by(Cause::NoSecretId)
+            } else {
+                error.with_advice("set it, or for a role without secret IDs set auth_method to approle")
+            }
+        })?;
     }
     Credential::app_role_id(role_id.secret())
 }

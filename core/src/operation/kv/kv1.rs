@@ -6,7 +6,7 @@
 
 use super::{Client, Operation, ReadOptions};
 use crate::call::Call;
-use crate::error::{Code, Error, Result};
+use crate::error::{Cause, Code, Error, Result};
 use crate::host::Host;
 use crate::secret::{Secret, SecretValue};
 use crate::uri::{Kv1Uri, Provider};
@@ -54,10 +54,7 @@ impl<H: Host> Operation<'_, H> {
                 .map(Some)
         })?;
         let (response, run) = self.send_consistent_read(&call.spec).await?;
-        let missing = || {
-            let error = Error::new(Code::SecretNotFound).about(uri.to_string());
-            error.with_advice("check the path; for a folder use list")
-        };
+        let missing = || Error::new(Code::SecretNotFound).about(uri.to_string()).caused_by(Cause::MissingInKv1);
         let (value, _) = self.annotate_result(call.parse(response).and_then(|value| value.ok_or_else(missing)), run)?;
         Ok(Secret::new(0, value))
     }

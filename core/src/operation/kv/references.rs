@@ -72,7 +72,9 @@ impl<H: Host> Client<H> {
             return Ok(());
         };
         let at = SecretLocation::from_uri(admitted.uri());
-        at.hint().inspect(|hint| warn(hint));
+        if let Some(endpoint) = at.copied_endpoint() {
+            warn(&format!("baokit adds {endpoint} itself; leave it out"));
+        }
         let (mount, _) = at.parts();
         if let Some((_, result)) = mounts.iter().find(|(known, _)| known == mount) {
             return result.clone();

@@ -5,32 +5,18 @@ use secrecy::{ExposeSecret, SecretString};
 
 use super::Tokens;
 use crate::call::{Call, RequestSpec, RetrySafety};
-use crate::error::{Code, Error, Result};
-use crate::login::{Loader, LoginStep, Method, Source};
+use crate::error::{Cause, Code, Error, Result};
+use crate::login::{LoginStep, Method, Source};
 
 impl Tokens {
     /// Returns `true` if the token itself comes from a file or a function.
-    pub(super) fn has_token_loader(&self) -> bool {
+    pub fn has_token_loader(&self) -> bool {
         !self.logs_in() && self.login.loader().is_some()
     }
 
     /// Returns `true` if the token comes from a file or function, and was never loaded.
     pub fn awaits_load(&self) -> bool {
         self.has_token_loader() && self.generations == 0
-    }
-
-    /// Adds a hint to a denial if the supplied token may be a wrapping token. The client can't check this: OpenBao's
-    /// response doesn't reveal it, and the denied request spends the token.
-    pub fn add_wrapping_token_hint(&self, error: Error) -> Error {
-        let is_denial = matches!(error.code(), Code::PermissionDenied | Code::AuthenticationFailed);
-        let is_supplied =
-            matches!(self.login.method, Method::Token) && matches!(self.login.loader(), None | Some(Loader::File(_)));
-        // A 401 is about an access token: OpenBao denies with 403.
-        let is_access_token = error.status() == Some(401);
-        if is_denial && is_supplied && !is_access_token && !self.was_accepted {
-            return error.with_hint("a wrapping token is denied like this too, and must be unwrapped instead");
-        }
-        error
     }
 
     /// Makes a login or token call use the login's namespace, because OpenBao renews a token only in the namespace that
@@ -53,7 +39,8 @@ impl Tokens {
             // again.
             (LoginStep::Done(grant), Some(rejected)) if grant.proof.is_same_credential(&rejected) => {
                 let error = Error::new(Code::AuthenticationFailed).about(loader.name().to_owned());
-                Err(error.because("it still holds a token that the server rejects"))
+                let cause = if loader.is_token_function() { Cause::TokenFunction } else { Cause::TokenRejected };
+                Err(error.because("it still holds a token that the server rejects").caused_by(cause))
             }
             (step, _) => Ok(step),
         }

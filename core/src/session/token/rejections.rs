@@ -43,10 +43,15 @@ impl Rejections {
     }
 }
 
+/// Describes the rejection of a token from a new login, which can't have expired.
+pub(crate) fn explain_new_token(error: Error) -> Error {
+    let advice = "check the source address against the role's token_bound_cidrs, and that the entity is enabled";
+    error.because("logins succeed, but the server rejects each new token").with_advice(advice)
+}
+
 impl Tokens {
     /// Records that the server accepted the token `generation`.
     pub fn record_accepted(&mut self, generation: Option<Generation>) {
-        self.was_accepted = true;
         self.rejections = Rejections::default();
         if let Some(token) = self.token.as_mut().filter(|token| Some(token.generation) == generation) {
             token.was_accepted = true;
@@ -63,10 +68,7 @@ impl Tokens {
             self.rejections = Rejections::default();
             return;
         };
-        let error =
-            error.without_response().because("logins succeed, but the server rejects each new token").with_advice(
-                "check the source address against the role's token_bound_cidrs, and that the entity is enabled",
-            );
+        let error = explain_new_token(error.without_response());
         self.backoff.pause_until(self.rejections.next_login, error);
         self.rejections.unchecked = None;
     }

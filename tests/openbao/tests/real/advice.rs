@@ -119,7 +119,7 @@ async fn path_of_a_working_reverse_proxy_is_not_blamed() {
     let not_found = async || (StatusCode::NOT_FOUND, [("content-type", "application/json")], r#"{"errors":[]}"#);
     let address = format!("{}/bao", serve(works.fallback(not_found)).await);
     let client = from_variables(&address).allowed_mounts(["secret"]).build().unwrap();
-    assert_error(client.read(APP).await, Code::SecretNotFound, &["remove that path", "write the secret first"]);
+    assert_error(client.read(APP).await, Code::SecretNotFound, &["remove that path", "check the path"]);
     client.request("GET", "sys/works", None).await.unwrap();
     let error = client.read(APP).await.unwrap_err();
     assert!(error.code() == Code::SecretNotFound && !error.to_string().contains("remove that path"), "{error}");

@@ -375,9 +375,8 @@ async fn batch_token(server: AnyServer) {
 async fn wrapping_token(server: AnyServer) {
     let wrapped = admin(server.url()).await.sys().wrap(json!({"token": "t"}), MINUTE).await.unwrap();
     let client = builder(server.url()).token(wrapped.token.expose_str().unwrap()).build().unwrap();
-    for code in [Code::PermissionDenied, Code::AuthenticationFailed] {
-        assert_error(client.read(URI).await, code, &["wrapping token"]);
-    }
+    assert_error(client.read(URI).await, Code::PermissionDenied, &["policies don't allow read"]);
+    assert_error(client.read(URI).await, Code::AuthenticationFailed, &["a spent wrapping token"]);
 }
 
 async fn unloaded_token(server: AnyServer) {

@@ -87,8 +87,8 @@ async fn kv1(server: AnyServer) {
     let absent = raw(server.address(), "GET", "/v1/kv1/data/app", &Value::Null);
     assert_eq!(absent, (404, json!({"errors": []})));
     assert_eq!(absent, raw(server.address(), "GET", "/v1/secret/data/app", &Value::Null));
-    assert_error(client.read(whole).await, Code::SecretNotFound, &[whole, "the mount is KVv2"]);
-    assert_error(client.versions(whole).await, Code::SecretNotFound, &["kv1/metadata/app", "the mount is KVv2"]);
+    assert_error(client.read(whole).await, Code::SecretNotFound, &[whole, "for a KVv1 mount"]);
+    assert_error(client.versions(whole).await, Code::SecretNotFound, &["kv1/metadata/app", "for a KVv1 mount"]);
 
     // Writes are rejected for the limited token too, since any capability under a mount allows looking up its type.
     let limited = server.limited(r#"path "kv1/*" { capabilities = ["create", "update", "delete"] }"#).await;

@@ -44,7 +44,7 @@ impl<H: Host + Clone> Task<H> {
                 error =
                     error.with_advice("check the role; if you call lease or issue, the error has OpenBao's message");
             }
-            let error = error.to_string();
+            let error = error.to_warning();
             self.client.host.notice(&Notice::UpkeepFailed { name: self.client.shared.name(&uri), error: &error });
         }
     }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::request::random_id;
-use crate::error::Error;
+use crate::error::{Cause, Error};
 use crate::host::Host;
 
 const HINT: &str = "test formatted its argument, which gives a placeholder instead of the secret: unless the steps \
@@ -64,7 +64,7 @@ impl TestPlaceholder {
         }
         let error = error.with_hint(HINT);
         // An `undo` that formats the old value succeeds without restoring it.
-        if error.advice().starts_with("the old value was restored") {
+        if error.known_cause() == Some(Cause::OldValueRestored) {
             return error.with_advice("undo succeeded, but may have the same mistake: fix the cause, and rotate again");
         }
         error

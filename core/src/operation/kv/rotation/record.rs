@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::call::object::Object;
-use crate::error::{Code, Error, Result};
+use crate::error::{Cause, Code, Error, Result};
 use crate::hash::{FNV_OFFSET_BASIS, fnv1a};
 use crate::operation::Created;
 use crate::secret::{from_json, to_json};
@@ -136,8 +136,8 @@ pub(super) fn next_step(record: Option<Record>, rotator: Rotator<'_>, now: Durat
     if record.op == rotator.op {
         if !is_same_key || (!is_over && record.applied != rotator.applies) {
             let reason = format!(
-                "rotation {} was started for another key, or by another method (rotate_with or rotate_applied); \
-                 resume it the same way",
+                "rotation {} was started for another key, or only one of the two calls has steps; resume it the same \
+                 way",
                 rotator.op
             );
             return refused(Code::RotationUnknown, reason);
@@ -159,12 +159,9 @@ pub(super) fn next_step(record: Option<Record>, rotator: Rotator<'_>, now: Durat
         // The other rotation's lease has expired, but the external system may already use its value, which exists only
         // at the staging path. Only a `rotate_applied` of the same key can finish that rotation.
         record if record.applied && !(is_same_key && rotator.applies) => {
-            let reason = format!(
-                "rotation {} stopped midway, and may have changed something outside OpenBao; finish it with \
-                 rotate_applied and the URI that it was started with",
-                record.op
-            );
-            refused(Code::RotationInProgress, reason)
+            let reason =
+                format!("rotation {} stopped midway, and may have changed something outside OpenBao", record.op);
+            Err(Error::new(Code::RotationInProgress).because(reason).caused_by(Cause::RotationInterrupted))
         }
         record if record.applied => Ok(NextStep::TakeOver(record)),
         // Take over only if both rotations generate their values, which are then interchangeable. Otherwise a caller

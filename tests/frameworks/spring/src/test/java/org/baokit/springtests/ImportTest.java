@@ -203,7 +203,7 @@ class ImportTest extends ApplicationFixture {
     String analysis = failure(login + "spring.config.import=baokit:secret/absent");
     assertThat(analysis)
         .contains("could not import baokit:secret/absent", "SECRET_NOT_FOUND")
-        .containsSubsequence("Action:", "write the secret first");
+        .containsSubsequence("Action:", "for a folder use list");
     assertThat(analysis.lines()).hasSizeLessThan(15);
     assertThat(log()).doesNotContain("\tat ");
     assertThat(Servers.countTokens()).isEqualTo(tokens);

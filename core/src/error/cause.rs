@@ -1,0 +1,97 @@
+//! Typed causes, and the default advice that follows from an error's code and cause.
+
+use super::Code;
+
+/// A known cause of an error, where the code alone doesn't tell what to do. Hosts match on it instead of searching the
+/// message. It isn't part of the stable API.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cause {
+    /// No server address is set.
+    NoAddress,
+    /// No token or login is set.
+    NoCredential,
+    /// A variable sets a role ID, but none sets a secret ID.
+    NoSecretId,
+    /// The client reads variables, and no mount is allowed.
+    NoMounts,
+    /// The prefix of a rule in `SECRETS_POLICY` is invalid, or isn't the tenant's.
+    RulePrefix,
+    /// The secret's path starts with `data/` or `metadata/`, as it does in OpenBao's API.
+    CopiedApiPath,
+    /// The secret is missing from a mount that is known to be KVv1.
+    MissingInKv1,
+    /// The namespace doesn't exist.
+    UnknownNamespace,
+    /// The server rejected the token.
+    TokenRejected,
+    /// The token function failed, or returned a token that the server has rejected.
+    TokenFunction,
+    /// No trusted CA has signed the server's certificate.
+    UntrustedIssuer,
+    /// The server's certificate doesn't list the host's name.
+    WrongHostName,
+    /// The server's certificate has a wildcard such as `*.internal`, which TLS libraries reject.
+    TldWildcard,
+    /// The server's certificate has expired, or isn't valid yet.
+    CertificateDates,
+    /// The server ended the TLS handshake because the client's certificate is missing or unacceptable.
+    ClientCertificate,
+    /// A connection failed while a variable such as `HTTPS_PROXY` is set, which baokit ignores.
+    IgnoredProxy,
+    /// The Secrets API's readiness probe timed out.
+    SlowProbe,
+    /// A rotation with steps stopped midway, and this call can't finish it.
+    RotationInterrupted,
+    /// A rotation failed, and its step `undo` succeeded.
+    OldValueRestored,
+}
+
+/// Returns the advice for an error that has no specific one. A client for Vault ignores most `OPENBAO_` variables.
+pub(super) fn default_advice(code: Code, cause: Option<Cause>, is_for_vault: bool) -> &'static str {
+    macro_rules! with_prefix {
+        ($start:literal $(, $rest:literal)+) => {
+            if is_for_vault { concat!($start $(, "VAULT", $rest)+) } else { concat!($start $(, "OPENBAO", $rest)+) }
+        };
+    }
+    match (code, cause) {
+        (_, Some(Cause::NoCredential)) => "set one of those variables, or pass token",
+        (_, Some(Cause::NoSecretId)) => {
+            with_prefix!("set it, or for a role without secret IDs set ", "_AUTH_METHOD=approle")
+        }
+        (_, Some(Cause::NoMounts)) => "list it in allowed_mounts or TENANT_ALLOWED_MOUNTS",
+        // The secret may really be in a folder with that name, and the policy may be wrong.
+        (Code::PermissionDenied, Some(Cause::CopiedApiPath)) => {
+            "if you copied data/ or metadata/ from an API path, leave it out; otherwise grant the capability"
+        }
+        (_, Some(Cause::CopiedApiPath)) => "leave it out",
+        (_, Some(Cause::MissingInKv1)) => "check the path; for a folder use list",
+        (_, Some(Cause::UnknownNamespace)) => "correct the client's namespace, or unset it",
+        (_, Some(Cause::TokenRejected)) => "get a new one",
+        (_, Some(Cause::UntrustedIssuer)) => {
+            with_prefix!("pass your CA's file as ca_path, or with from_env in ", "_CACERT")
+        }
+        (_, Some(Cause::WrongHostName)) => {
+            "use a name that the certificate lists, in the address or as tls_server_name"
+        }
+        (_, Some(Cause::TldWildcard)) => with_prefix!(
+            "a wildcard is only valid before two or more labels: issue a certificate that lists the host, or set ",
+            "_TLS_SERVER_NAME to another name in this one"
+        ),
+        (_, Some(Cause::CertificateDates)) => "renew the certificate, or correct this machine's clock",
+        (_, Some(Cause::ClientCertificate)) => with_prefix!(
+            "set client_certificate_pem and client_key_pem, or with from_env ",
+            "_CLIENT_CERT and ",
+            "_CLIENT_KEY"
+        ),
+        (_, Some(Cause::IgnoredProxy)) => with_prefix!(
+            "check the address, and that the server is running; baokit ignores HTTPS_PROXY, so set proxy (",
+            "_PROXY_ADDR) if you need one"
+        ),
+        (_, Some(Cause::RotationInterrupted)) => "finish it with rotate_applied and the URI that it was started with",
+        (Code::TlsFailed, _) if is_for_vault => {
+            "pass a private CA as ca_path or with from_env in VAULT_CACERT, or check the certificate's names and dates"
+        }
+        (Code::ServerSealed, _) if is_for_vault => "an operator must run `vault operator unseal`",
+        _ => code.advice(),
+    }
+}
