@@ -25,6 +25,7 @@ mod logout;
 mod losses;
 mod many_secrets;
 mod masks;
+mod messages;
 #[cfg(target_os = "linux")]
 mod notify;
 mod oidc;
