@@ -32,9 +32,6 @@ pub use cause::Cause;
 /// ```
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
-/// The advice for a call that was making progress when its deadline passed.
-pub(crate) const TIMEOUT_ADVICE: &str = "raise the timeout (OPENBAO_TIMEOUT)";
-
 /// The advice for an argument that the client rejects itself with [`Code::RequestRejected`]. The code's own advice
 /// refers to a message from the server, and there is none.
 pub(crate) const ARGUMENT_ADVICE: &str = "correct this argument";
@@ -220,22 +217,24 @@ codes! {
     TenantMountMismatch = "TENANT_MOUNT_MISMATCH", Policy, 400, final, "correct the mount, or allow it for this tenant";
     /// OpenBao rejected the credential, or the token is no longer valid and can't be replaced.
     ///
-    /// A token is also rejected if its entity is disabled, or it is bound to other addresses. A login also fails if its
-    /// auth method is mounted elsewhere. From a Secrets API with status 502, it is about the service's own credential.
-    AuthenticationFailed = "AUTHENTICATION_FAILED", Policy, 502, final, "check the credential, and that it hasn't expired";
+    /// A token is also rejected if its entity is disabled, it is bound to other addresses, or a proxy removes the header
+    /// `X-Vault-Token`. A login also fails if its auth method is mounted elsewhere. From a Secrets API with status 502,
+    /// it is about the service's own credential.
+    AuthenticationFailed = "AUTHENTICATION_FAILED", Policy, 502, final, "check the credential, its expiry and its namespace";
     /// The wrapping token is no longer valid: it has expired or was already unwrapped.
     WrappingTokenSpent = "WRAPPING_TOKEN_SPENT", Policy, 502, final, "it has expired or was already unwrapped, perhaps by someone else: revoke its content, such as a secret ID, and issue a new one";
     /// The token is valid, but its policies don't allow the request. The error names the path as a policy spells it,
     /// for KVv2 with `data/` or `metadata/` after the mount.
     ///
-    /// OpenBao responds the same way to a misspelt mount, a missing `sudo`, and a parameter that the policy forbids. It
-    /// also denies a wrapping token, which must be unwrapped instead; the denied request spends it.
+    /// OpenBao responds the same way to a misspelt mount, another namespace's token, a missing `sudo`, and a parameter
+    /// that the policy forbids. It also denies a wrapping token, which must be unwrapped instead; the denied request
+    /// spends it.
     PermissionDenied = "PERMISSION_DENIED", Policy, 403, final, "check the path, or grant the capability in a policy";
 
     /// No engine is mounted at the path, in the client's namespace.
     MountNotFound = "MOUNT_NOT_FOUND", Server, 404, final, "check the mount's full name, such as team/kv, and the namespace";
     /// The node is sealed.
-    ServerSealed = "SERVER_SEALED", Server, 503, retryable, "an operator must run `bao operator unseal`";
+    ServerSealed = "SERVER_SEALED", Server, 503, retryable, "an operator must run `bao operator unseal`, or initialize a new server";
     /// The server isn't initialised.
     ServerNotInitialized = "SERVER_NOT_INITIALIZED", Server, 503, final, "initialise and unseal the cluster";
     /// The cluster currently has no leader, or the reachable nodes can't contact it.
@@ -267,7 +266,7 @@ codes! {
     /// like this too, because they hide the server's TLS alert.
     ConnectionLost = "CONNECTION_LOST", Transport, 502, retryable, "check the network and whether the node restarted";
     /// The operation timed out.
-    DeadlineExceeded = "DEADLINE_EXCEEDED", Transport, 504, retryable, "check that the node responds, or raise the timeout (OPENBAO_TIMEOUT)";
+    DeadlineExceeded = "DEADLINE_EXCEEDED", Transport, 504, retryable, "check that the node responds, or raise the timeout";
     /// A change was sent, but its outcome is unknown. It may have been applied, or may still be.
     Indeterminate = "INDETERMINATE", Transport, 502, final, "read the current state before you retry: the change may have happened, or may still happen";
 

@@ -127,6 +127,8 @@ def initialize_and_migrate(shell: Shell, node: Node) -> str:
 
 def engines(shell: Shell) -> None:
     shell.follow("bao secrets enable -path={} -version=2 kv", value="secret")
+    shell.run("bao secrets disable secret")
+    shell.follow("bao secrets enable -path=secret -version=2 kv")
     shell.run("bao secrets enable -path=old -version=1 kv")
     shell.follow("bao kv enable-versioning {}", value="old/")
     mounts = shell.read("sys/mounts")
@@ -320,7 +322,7 @@ def main() -> int:
         key = initialize_and_migrate(shell, first)
         stack.enter_context(first.running())
         stack.enter_context(second.running())
-        shell.run(f"bao operator unseal {key}")
+        shell.follow("bao operator unseal", extra=key)
         _until("the first node leads", lambda: _leads_since(first) and shell.query("token lookup"))
         for scenario in (engines, policies, roles, tokens):
             scenario(shell)

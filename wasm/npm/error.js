@@ -79,6 +79,6 @@ export function explainMisplacedOptions(error, variables) {
 /** Where a message may begin to name options. The text before that can quote paths and keys, which must keep their spelling. */
 function optionNamesStart(message, code, advice, subject = "") {
   if (code === "INVALID_SETTING" || code === "MISSING_SETTING") return 0;
-  if (code === "INVALID_VALUE" || code === "REQUEST_REJECTED") return `${code}: ${subject}`.length;
+  if (["INVALID_VALUE", "REQUEST_REJECTED", "TENANT_MOUNT_MISMATCH"].includes(code)) return `${code}: ${subject}`.length;
   return message.endsWith(advice) ? message.length - advice.length : message.length;
 }

@@ -82,13 +82,13 @@ test("messages spell options in camelCase, and leave paths and keys unchanged", 
     [() => connect({ maxConcurrent: 0 }), /^INVALID_SETTING: maxConcurrent: /],
     [() => connect({ secretId: "a" }), /roleId: secretId is set without it/],
     [() => connect({ url: "https://a", tlsServerName: "b" }), /: tlsServerName, /],
-    [() => client.read("openbao+kv2://other/a"), /add it to allowedMounts /],
+    [() => client.read("openbao+kv2://other/a"), /allowedMounts doesn't allow it/],
     [() => client.kv2("secret").writeMetadata("a", { customMetadata: { a: null } }), /a key of customMetadata/],
     [() => client.read("openbao+kv2://secret/role_id"), /role_id/],
     [() => client.rotate(`${URI}#role_ids`, "b", { mustExist: true }), /role_id\b/],
   ];
   for (const [call, expected] of cases) assert.match((await failure(call)).message, expected);
-  assert.match((await failure(cases[3][0])).advice, /allowedMounts/);
+  assert.match((await failure(() => connect({ allowedMounts: [] }).read(URI))).advice, /allowedMounts/);
   const warned = t.mock.method(console, "warn", () => {});
   connect({ url: "https://127.0.0.1:1", verifyTls: false, fetch: undefined });
   assert.match(warned.mock.calls[0].arguments[0], /TLS_NOT_VERIFIED: verifyTls is off/);

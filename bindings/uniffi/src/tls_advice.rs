@@ -6,7 +6,7 @@ use baokit_core::http::{Failure, FailureKind};
 /// Adds advice to a TLS failure of the desktop jar's built-in transport.
 #[cfg(feature = "rust-transport")]
 pub(crate) fn with_jvm_advice(failure: Failure) -> Failure {
-    if failure.kind() != FailureKind::Tls {
+    if failure.kind() != FailureKind::Tls || failure.known_cause() == Some(baokit_core::Cause::ClientCertificate) {
         return failure;
     }
     failure.with_advice(

@@ -94,6 +94,10 @@ impl Error {
         self.exit_code == USAGE
     }
 
+    pub fn is_not_found(&self) -> bool {
+        self.exit_code == NOT_FOUND
+    }
+
     pub fn is_denial(&self) -> bool {
         self.code == Some(Code::PermissionDenied)
     }

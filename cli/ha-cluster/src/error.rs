@@ -4,8 +4,6 @@ use std::fmt;
 use std::io;
 use std::path::Path;
 
-use baokit::{Cause, Code};
-
 /// A result with this crate's [`Error`].
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
@@ -69,19 +67,6 @@ impl std::error::Error for Error {}
 /// Replaces the default advice where it names options of the libraries.
 impl From<baokit::Error> for Error {
     fn from(error: baokit::Error) -> Self {
-        let next = match (error.code(), error.known_cause()) {
-            _ if !error.has_default_advice() => error.advice(),
-            (_, Some(Cause::UntrustedIssuer)) => "set OPENBAO_CACERT to the cluster's CA file",
-            (_, Some(Cause::WrongHostName)) => {
-                "use a name that the certificate lists, in the address or in OPENBAO_TLS_SERVER_NAME"
-            }
-            (_, Some(Cause::ClientCertificate)) => "set OPENBAO_CLIENT_CERT and OPENBAO_CLIENT_KEY",
-            (Code::TlsFailed, None) => {
-                "set OPENBAO_CACERT to the cluster's CA file, or check the certificate's names and dates"
-            }
-            (_, Some(Cause::NoCredential)) => "set one of those variables",
-            _ => error.advice(),
-        };
-        Self::new(error.without_advice(), next)
+        Self::new(error.without_advice(), error.advice_with_variables())
     }
 }

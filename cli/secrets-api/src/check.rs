@@ -31,7 +31,7 @@ pub fn check() -> ExitCode {
             .map_or_else(|error| vec![error.to_string()], |runtime| runtime.block_on(probe(server)))
     } else {
         print_line("server checks were skipped because settings are missing or invalid");
-        errors.iter().map(ToString::to_string).chain(rule_warnings).collect()
+        errors.iter().map(|error| describe(error)).chain(rule_warnings).collect()
     };
     failures.iter().for_each(|failure| print_line(&format!("fails: {failure}")));
     if failures.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
@@ -94,6 +94,12 @@ async fn probe(settings: ServerSettings) -> Vec<String> {
     failures
 }
 
+/// Formats an error of any type for the operator.
+pub fn describe(error: &(dyn std::error::Error + 'static)) -> String {
+    let of_client = || error.downcast_ref::<baokit::Error>().cloned().map(Error::from);
+    error.downcast_ref::<Error>().cloned().or_else(of_client).map_or_else(|| error.to_string(), |it| for_operator(&it))
+}
+
 /// Formats `error` with advice for the operator. The code's own advice tells callers to retry, which fixes no setting.
 fn for_operator(error: &Error) -> String {
     let advice = match error.code() {
@@ -104,13 +110,7 @@ fn for_operator(error: &Error) -> String {
             "check that OpenBao is up, and that its policy grants this service the KVv2 path in SECRETS_STORE"
         }
         Code::PdpUnreachable => "check that the PDP is up, and that PDP_URL and its credential are correct",
-        _ if error.core().is_some_and(may_lack_ca) => "if OpenBao's CA is private, set OPENBAO_CACERT to its file",
-        _ => return error.to_string(),
+        _ => error.core().map_or(error.advice(), baokit::Error::advice_with_variables),
     };
     if error.has_default_advice() { error.clone().with_advice(advice).to_string() } else { error.to_string() }
-}
-
-fn may_lack_ca(error: &baokit::Error) -> bool {
-    let is_tls = error.code() == baokit::Code::TlsFailed && !error.is_for_vault();
-    is_tls && matches!(error.known_cause(), None | Some(baokit::Cause::UntrustedIssuer))
 }

@@ -107,7 +107,7 @@ fn main() -> ExitCode {
     // The guard flushes the log when dropped.
     let (mut stderr, _log) = log(settings.as_ref().map_or(Level::INFO, |settings| settings.log_level));
     let Err(error) = settings.and_then(start) else { return ExitCode::SUCCESS };
-    let _ = stderr.write_all(format!("secrets-api: {error}\n").as_bytes());
+    let _ = stderr.write_all(format!("secrets-api: {}\n", check::describe(&*error)).as_bytes());
     ExitCode::FAILURE
 }
 

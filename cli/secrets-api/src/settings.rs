@@ -3,11 +3,12 @@
 use baokit::service::{ServerSettings, Settings as Enforced};
 
 use crate::Error;
+use crate::check::describe;
 
 /// Reads the environment. The error has one line for each invalid variable.
 pub fn from_env() -> Result<ServerSettings, Error> {
     ServerSettings::from_lookup(|key| std::env::var_os(key))
-        .map_err(|errors| errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n").into())
+        .map_err(|errors| errors.iter().map(|error| describe(error)).collect::<Vec<_>>().join("\n").into())
 }
 
 /// Describes the mode, why it was selected, and what it exposes.

@@ -203,9 +203,15 @@ impl Error {
                 _ => (error.subject(), None),
             },
         };
+        let advice = match self.core() {
+            Some(error) if reason.is_some() && error.known_cause() == Some(Cause::CopiedApiPath) => error.advice(),
+            // The libraries' advice also suggests KVv1, which the service doesn't read.
+            _ if code == Code::Core(baokit_core::Code::SecretNotFound) => "check the path",
+            _ => code.advice(),
+        };
         let subject = subject.map(|subject| format!("{subject}; ")).unwrap_or_default();
         let reason = reason.map(|reason| format!("{reason}; ")).unwrap_or_default();
-        format!("{code}: {subject}{reason}{}", code.advice())
+        format!("{code}: {subject}{reason}{advice}")
     }
 
     /// Returns the message for logs, with the secret's path redacted. Logged next to the request ID, the path would

@@ -17,7 +17,6 @@ use crate::secret::{JsonError, SecretValue, from_json, parse_json};
 use phrases::{
     BATCH_REJECTED, DATABASE_UNREACHABLE, INLINE_FAILED, INLINE_MFA, INLINE_PREFIX, NO_SUCH_PATH, PHRASES, Phrase,
 };
-pub(crate) use rejections::BARE_LOGIN_DENIAL;
 
 /// A body larger than this isn't treated as an OpenBao error.
 const MAX_ERROR_BYTES: usize = 64 * 1024;
@@ -162,6 +161,10 @@ impl ErrorClass {
                     .with_reason(Reason::Outage(message.into()))
                     .with_advice(outage_advice(status));
             }
+            (Self::Foreign, 413) => {
+                let error = error(Code::ValueTooLarge).because("a proxy returned 413");
+                return error.with_advice("raise the proxy's limit for request bodies, or send less");
+            }
             (_, 413) => (Code::ValueTooLarge, "the server returned 413".to_owned()),
             (Self::Foreign, 401 | 403) => {
                 let error = error(Code::MalformedAnswer).because(format!("the response ({status}) isn't OpenBao's"));
@@ -173,6 +176,11 @@ impl ErrorClass {
             (_, 403) => {
                 let error = error(Code::PermissionDenied).because("the server returned 403");
                 return error.with_advice("check the path, and the token's policies");
+            }
+            // A Secrets API's own errors have a code, and don't get here.
+            (_, 404) if spec.is_for_secrets_api() => {
+                let error = error(Code::NotFound).because("the response (404) isn't a Secrets API's");
+                return error.with_advice("check that the address is the service's, and not OpenBao's");
             }
             (_, 404) => (Code::NotFound, "nothing exists at this path".to_owned()),
             (_, 405) => (Code::NotSupported, "the server returned 405".to_owned()),

@@ -28,9 +28,14 @@ pub fn period(text: &str) -> Option<Duration> {
     // humantime panics if the sum is exactly 2^64 seconds. These limits keep it far below that.
     const MAX_LENGTH: usize = 64;
     const MAX_DIGITS: usize = 10;
-    let mut numbers = text.split(char::is_alphabetic);
-    let is_short = |number: &str| number.bytes().filter(u8::is_ascii_digit).count() <= MAX_DIGITS;
-    if text.len() > MAX_LENGTH || !numbers.all(is_short) {
+    let follows_huge_number = |(position, _): (usize, &str)| {
+        let (before, unit) = text.split_at_checked(position).unwrap_or_default();
+        let number = before.rsplit(char::is_alphabetic).next().unwrap_or_default();
+        let digits = number.bytes().take_while(|byte| *byte != b'.').filter(u8::is_ascii_digit).count();
+        let is_below_a_second = ["n", "u", "µ", "ms", "mil"].iter().any(|start| unit.starts_with(start));
+        digits > MAX_DIGITS && !is_below_a_second
+    };
+    if text.len() > MAX_LENGTH || text.match_indices(char::is_alphabetic).any(follows_huge_number) {
         return None;
     }
     humantime::parse_duration(text).ok()

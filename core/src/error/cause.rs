@@ -24,6 +24,8 @@ pub enum Cause {
     UnknownNamespace,
     /// The server rejected the token.
     TokenRejected,
+    /// The server denied a login without giving a reason.
+    BareLoginDenial,
     /// The token function failed, or returned a token that the server has rejected.
     TokenFunction,
     /// No trusted CA has signed the server's certificate.
@@ -38,6 +40,10 @@ pub enum Cause {
     ClientCertificate,
     /// A connection failed while a variable such as `HTTPS_PROXY` is set, which baokit ignores.
     IgnoredProxy,
+    /// DNS, the connection or the TLS handshake timed out.
+    ConnectTimeout,
+    /// The deadline passed while the call was making progress.
+    ShortTimeout,
     /// The Secrets API's readiness probe timed out.
     SlowProbe,
     /// A rotation with steps stopped midway, and this call can't finish it.
@@ -46,17 +52,19 @@ pub enum Cause {
     OldValueRestored,
 }
 
-/// Returns the advice for an error that has no specific one. A client for Vault ignores most `OPENBAO_` variables.
+/// Joins the parts with the prefix of the client's variables. A client for Vault ignores most `OPENBAO_` variables.
+macro_rules! with_prefix {
+    ($is_for_vault:ident, $start:literal $(, $rest:literal)+) => {
+        if $is_for_vault { concat!($start $(, "VAULT", $rest)+) } else { concat!($start $(, "OPENBAO", $rest)+) }
+    };
+}
+
+/// Returns the libraries' advice for an error that has no specific one.
 pub(super) fn default_advice(code: Code, cause: Option<Cause>, is_for_vault: bool) -> &'static str {
-    macro_rules! with_prefix {
-        ($start:literal $(, $rest:literal)+) => {
-            if is_for_vault { concat!($start $(, "VAULT", $rest)+) } else { concat!($start $(, "OPENBAO", $rest)+) }
-        };
-    }
     match (code, cause) {
         (_, Some(Cause::NoCredential)) => "set one of those variables, or pass token",
         (_, Some(Cause::NoSecretId)) => {
-            with_prefix!("set it, or for a role without secret IDs set ", "_AUTH_METHOD=approle")
+            with_prefix!(is_for_vault, "set it, or for a role without secret IDs set ", "_AUTH_METHOD=approle")
         }
         (_, Some(Cause::NoMounts)) => "list it in allowed_mounts or TENANT_ALLOWED_MOUNTS",
         // The secret may really be in a folder with that name, and the policy may be wrong.
@@ -68,30 +76,80 @@ pub(super) fn default_advice(code: Code, cause: Option<Cause>, is_for_vault: boo
         (_, Some(Cause::UnknownNamespace)) => "correct the client's namespace, or unset it",
         (_, Some(Cause::TokenRejected)) => "get a new one",
         (_, Some(Cause::UntrustedIssuer)) => {
-            with_prefix!("pass your CA's file as ca_path, or with from_env in ", "_CACERT")
+            with_prefix!(is_for_vault, "pass your CA's file as ca_path, or with from_env in ", "_CACERT")
         }
         (_, Some(Cause::WrongHostName)) => {
             "use a name that the certificate lists, in the address or as tls_server_name"
         }
         (_, Some(Cause::TldWildcard)) => with_prefix!(
+            is_for_vault,
             "a wildcard is only valid before two or more labels: issue a certificate that lists the host, or set ",
             "_TLS_SERVER_NAME to another name in this one"
         ),
         (_, Some(Cause::CertificateDates)) => "renew the certificate, or correct this machine's clock",
         (_, Some(Cause::ClientCertificate)) => with_prefix!(
+            is_for_vault,
             "set client_certificate_pem and client_key_pem, or with from_env ",
             "_CLIENT_CERT and ",
             "_CLIENT_KEY"
         ),
         (_, Some(Cause::IgnoredProxy)) => with_prefix!(
+            is_for_vault,
             "check the address, and that the server is running; baokit ignores HTTPS_PROXY, so set proxy (",
             "_PROXY_ADDR) if you need one"
         ),
+        (_, Some(Cause::BareLoginDenial)) => "check auth_mount, and then the credential",
+        (_, Some(Cause::ConnectTimeout)) => {
+            "check the address, DNS, and any firewall or proxy; on a slow link, raise the timeout"
+        }
+        (_, Some(Cause::ShortTimeout)) => "raise the timeout",
         (_, Some(Cause::RotationInterrupted)) => "finish it with rotate_applied and the URI that it was started with",
         (Code::TlsFailed, _) if is_for_vault => {
             "pass a private CA as ca_path or with from_env in VAULT_CACERT, or check the certificate's names and dates"
         }
-        (Code::ServerSealed, _) if is_for_vault => "an operator must run `vault operator unseal`",
+        (Code::ServerSealed, _) if is_for_vault => {
+            "an operator must run `vault operator unseal`, or initialize a new server"
+        }
         _ => code.advice(),
+    }
+}
+
+/// Returns the default advice of a program that takes its settings only from variables.
+pub(super) fn advice_with_variables(code: Code, cause: Option<Cause>, is_for_vault: bool) -> &'static str {
+    match (code, cause) {
+        (_, Some(Cause::NoCredential)) => "set one of those variables",
+        (_, Some(Cause::NoMounts)) => "list it in TENANT_ALLOWED_MOUNTS",
+        (_, Some(Cause::UnknownNamespace)) => with_prefix!(is_for_vault, "correct ", "_NAMESPACE, or unset it"),
+        (_, Some(Cause::BareLoginDenial)) => {
+            with_prefix!(is_for_vault, "check ", "_AUTH_MOUNT, and then the credential")
+        }
+        (_, Some(Cause::UntrustedIssuer)) => with_prefix!(is_for_vault, "set ", "_CACERT to your CA's file"),
+        (_, Some(Cause::WrongHostName)) => with_prefix!(
+            is_for_vault,
+            "use a name that the certificate lists, in the address or in ",
+            "_TLS_SERVER_NAME"
+        ),
+        (_, Some(Cause::ClientCertificate)) => with_prefix!(is_for_vault, "set ", "_CLIENT_CERT and ", "_CLIENT_KEY"),
+        (_, Some(Cause::IgnoredProxy)) => with_prefix!(
+            is_for_vault,
+            "check the address, and that the server is running; baokit ignores HTTPS_PROXY, so set ",
+            "_PROXY_ADDR if you need a proxy"
+        ),
+        (_, Some(Cause::ConnectTimeout)) => with_prefix!(
+            is_for_vault,
+            "check the address, DNS, and any firewall or proxy; on a slow link, raise ",
+            "_TIMEOUT"
+        ),
+        (_, Some(Cause::ShortTimeout)) => with_prefix!(is_for_vault, "raise ", "_TIMEOUT"),
+        (Code::DeadlineExceeded, None) => {
+            with_prefix!(is_for_vault, "check that the node responds, or raise ", "_TIMEOUT")
+        }
+        (Code::TlsFailed, None) => with_prefix!(
+            is_for_vault,
+            "if the CA is private, set ",
+            "_CACERT to its file; otherwise check the certificate's names and dates"
+        ),
+        (Code::MissingSetting, None | Some(Cause::NoAddress)) => "set it in the environment",
+        _ => default_advice(code, cause, is_for_vault),
     }
 }

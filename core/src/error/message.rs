@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::{Cause, Error};
+use super::{Cause, Error, cause};
 
 #[doc(hidden)]
 impl Error {
@@ -16,6 +16,12 @@ impl Error {
     #[must_use]
     pub fn has_default_advice(&self) -> bool {
         self.0.advice.is_none()
+    }
+
+    /// Returns the advice for a program that takes its settings only from variables.
+    #[must_use]
+    pub fn advice_with_variables(&self) -> &'static str {
+        self.0.advice.unwrap_or_else(|| cause::advice_with_variables(self.0.code, self.0.cause, self.0.is_for_vault))
     }
 
     /// Returns `true` if the client's provider is HashiCorp Vault.

@@ -4,8 +4,8 @@
 use self::Cause::{Counted, Outage, Rejected};
 use super::Method;
 use crate::call::RequestSpec;
-use crate::call::response::{BARE_LOGIN_DENIAL, ErrorClass};
-use crate::error::{Code, Error, Reason};
+use crate::call::response::ErrorClass;
+use crate::error::{self, Code, Error, Reason};
 use crate::http::Response;
 
 #[derive(Clone, Copy)]
@@ -88,7 +88,7 @@ pub(crate) fn outage_error(spec: &RequestSpec, response: &Response) -> Option<Er
 /// Adds the possible causes to `error` if a JWT login was refused without a reason. The Kubernetes method gives no
 /// reason when its token review fails, so an outage of the API server looks the same as a denial.
 pub(crate) fn explain_bare_denial(method: &Method, error: Error) -> Error {
-    if !matches!(method, Method::Jwt { .. }) || !error.has_reason(&Reason::Message(BARE_LOGIN_DENIAL.into())) {
+    if !matches!(method, Method::Jwt { .. }) || error.known_cause() != Some(error::Cause::BareLoginDenial) {
         return error;
     }
     error.with_advice(

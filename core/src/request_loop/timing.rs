@@ -5,12 +5,10 @@ use std::time::Duration;
 use super::retry::{Progress, RetryingRequest};
 use super::verdict;
 use crate::call::NodeRequirement;
+use crate::error::Cause;
 use crate::http::{Failure, FailureKind};
 use crate::session::Session;
 use crate::timeouts::{ATTEMPT_TIMEOUT, ExpiredLimit, InitialLimit, Limits};
-
-const CONNECT_TIMEOUT_ADVICE: &str =
-    "check the address, DNS, and any firewall or proxy; on a slow link, raise the timeout (OPENBAO_TIMEOUT)";
 
 const HIDDEN_TLS_ADVICE: &str = "check the address, the network and the server's certificate: this runtime reports \
                                  an untrusted certificate, such as one from a private CA, as a lost connection";
@@ -85,8 +83,8 @@ impl RetryingRequest {
             session.nodes.close_idle_connections(node, self.attempt.sent, now);
         }
         self.may_be_slow = false;
-        if expired == Some(ExpiredLimit::Connect) {
-            failure.advice.get_or_insert(CONNECT_TIMEOUT_ADVICE);
+        if expired == Some(ExpiredLimit::Connect) && failure.known_cause().is_none() {
+            failure = failure.caused_by(Cause::ConnectTimeout);
         }
         let is_unverified = self.attempt.node.is_some_and(|node| session.nodes.has_unverified_certificate(node));
         if session.platform.limits_connections && is_unverified && failure.kind() == FailureKind::AfterSend {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::call::response::{ErrorClass, is_outage};
 use crate::call::{Bearer, RequestSpec, approval, secrets_api};
-use crate::error::{Cause, Code, Error, Reason, TIMEOUT_ADVICE};
+use crate::error::{Cause, Code, Error, Reason};
 use crate::http::{Failure, FailureKind, Method, Response, Transfer};
 use crate::timeouts::ExpiredLimit;
 
@@ -219,14 +219,15 @@ pub(super) fn classify_failure(spec: &RequestSpec, failure: Failure) -> AttemptE
     };
     let is_unfinished_transfer = spec.transfer.is_some() && failure.kind() == FailureKind::Timeout;
     let cause = match failure.kind() {
+        _ if is_unfinished_transfer => Some(Cause::ShortTimeout),
         FailureKind::Tls if mentions_tld_wildcard(failure.reason()) => Some(Cause::TldWildcard),
         _ => failure.known_cause(),
     };
     let advice = match failure.kind() {
-        _ if is_unfinished_transfer => Some(TIMEOUT_ADVICE),
+        _ if is_unfinished_transfer => None,
         FailureKind::NotTls => Some("use http:// in the address, or the TLS port"),
-        // A host's advice for a TLS failure is about CAs, so drop it if the cause is known to be another.
-        FailureKind::Tls if cause.is_some_and(|cause| cause != Cause::UntrustedIssuer) => None,
+        // A host's advice for the server's certificate is about CAs, so drop it if the cause is known to be another.
+        _ if matches!(cause, Some(Cause::WrongHostName | Cause::TldWildcard | Cause::CertificateDates)) => None,
         _ => failure.advice,
     };
     let is_withheld =

@@ -270,7 +270,7 @@ fn unfinished_snapshot_names_the_timeout() {
     let error = world.run(client.sys().raft().snapshot(Vec::new())).unwrap_err();
     let message = error.to_string();
     assert_eq!(error.code(), Code::DeadlineExceeded);
-    assert!(message.contains("the deadline passed") && message.contains("OPENBAO_TIMEOUT"), "{message}");
+    assert!(message.contains("the deadline passed") && message.ends_with("raise the timeout"), "{message}");
 }
 
 #[test]

@@ -9,7 +9,7 @@ use std::time::Duration;
 use baokit_core::config::Origin;
 use baokit_core::http::{Failure, FailureKind, MAX_ANSWER_BYTES, Request, Response, Transfer};
 use baokit_core::identity::{AwsCredentials, IdentityRequest};
-use baokit_core::{Host, Notice, Now, Settings};
+use baokit_core::{Cause, Host, Notice, Now, Settings};
 use secrecy::SecretString;
 use wasm_bindgen::prelude::*;
 use zeroize::Zeroizing;
@@ -154,7 +154,10 @@ impl FetchHost {
             send(&self.transport, method.as_str(), &url, &target, headers, body, limit, is_change, connect_timeout);
         let outcome = outcome_of(effect).await;
         response(&outcome).map_err(|failure| match failure.kind() {
-            FailureKind::Tls if !accepts_tls_settings(&self.transport) => failure.with_advice(TLS_ADVICE),
+            FailureKind::Tls if !accepts_tls_settings(&self.transport) => match failure.known_cause() {
+                Some(Cause::ClientCertificate) => failure.with_advice("pass a fetch function that presents one"),
+                _ => failure.with_advice(TLS_ADVICE),
+            },
             _ => failure,
         })
     }

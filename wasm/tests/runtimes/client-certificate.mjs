@@ -6,5 +6,5 @@ import { equal } from "./scenario.mjs";
 const client = new Client({ url: process.argv[2], token: "root", timeout: 20 });
 const error = await client.request("GET", "secret/data/app").catch((caught) => caught);
 
-equal({ code: error.code, isAboutClient: /client certificate/.test(error.message) }, { code: "TLS_FAILED", isAboutClient: true });
+equal([error.code, error.advice], ["TLS_FAILED", "pass a fetch function that presents one"]);
 console.log("ok");

@@ -166,7 +166,8 @@ fn shorten(tokens: &[&Token]) -> String {
     // Pass -policy and -orphan, or the new token would inherit the operator's policies and expire with their token.
     let mut fix = "have the application log in with AppRole, or create a token that expires: \
                    bao token create -orphan -policy=POLICY -ttl=1h -explicit-max-ttl=24h\n\
-                   find the old one: bao list auth/token/accessors, and bao token lookup -accessor ACCESSOR\n\
+                   find the old one: bao list auth/token/accessors\n\
+                   check each: bao token lookup -accessor ACCESSOR\n\
                    then: bao token revoke -accessor ACCESSOR"
         .to_owned();
     if tokens.iter().any(|token| token_role(token).is_some()) {

@@ -110,8 +110,10 @@ async fn probe(client: &Client, node: &Origin) -> Node {
         }
         Err(error) => {
             let is_tls_refused = error.code() == Code::TlsFailed;
-            // The finding has its own fix, which takes the place of default advice.
-            let error = if error.has_default_advice() { error.without_advice() } else { error.to_string() };
+            // The finding has its own fix, which takes the place of guesses.
+            let is_guess = error.has_default_advice() && error.known_cause().is_none();
+            let advice = error.advice_with_variables();
+            let error = if is_guess { error.without_advice() } else { error.with_advice(advice).to_string() };
             Node { url, is_tls_refused, error, ..Node::default() }
         }
     }

@@ -1,5 +1,6 @@
 //! The command's own advice for a client's error. The client's default advice names the options of the libraries.
 
+use std::io::{self, IsTerminal};
 use std::sync::OnceLock;
 
 use baokit::{Cause, Code};
@@ -26,11 +27,11 @@ pub fn describe_connection(environment: &Environment, is_via_secrets_api: bool) 
 /// Returns at most two hints, the likeliest first.
 pub(super) fn of(error: &baokit::Error) -> Vec<String> {
     let advice = if error.has_default_advice() { own_advice(error) } else { None };
-    let advice = advice.unwrap_or_else(|| vec![error.advice().to_owned()]);
+    let advice = advice.unwrap_or_else(|| vec![error.advice_with_variables().to_owned()]);
     error.hint().map(str::to_owned).into_iter().chain(advice).take(2).collect()
 }
 
-/// Returns `None` if the client's advice also suits the command.
+/// Returns `None` if the advice with variables suits the command.
 fn own_advice(error: &baokit::Error) -> Option<Vec<String>> {
     let variable = |suffix| variable_to_set(error, suffix);
     // A Secrets API neither lists mounts nor describes its caller.
@@ -47,7 +48,7 @@ fn own_advice(error: &baokit::Error) -> Option<Vec<String>> {
         (_, Some(Cause::NoSecretId)) => {
             format!("set it, or for a role without secret IDs set {}=approle", variable("AUTH_METHOD"))
         }
-        (_, Some(Cause::NoMounts)) => "list it in TENANT_ALLOWED_MOUNTS".to_owned(),
+        (_, Some(Cause::BareLoginDenial)) => format!("check {}, and then the credential", variable("AUTH_MOUNT")),
         (_, Some(Cause::UnknownNamespace)) => format!("correct {}, or unset it", variable("NAMESPACE")),
         (_, Some(Cause::UntrustedIssuer)) => format!("set {} to your CA's file", variable("CACERT")),
         (_, Some(Cause::WrongHostName)) => {
@@ -71,15 +72,16 @@ fn own_advice(error: &baokit::Error) -> Option<Vec<String>> {
             Some(folder) => format!("check the path: `baokit list {folder}` shows the names"),
             None => "check the path".to_owned(),
         },
-        (Code::FragmentNotFound, None) => format!("check the key: `baokit read {}` shows the keys", secret(error)?),
+        // Elsewhere, such as in a CI log, that command would print the values too.
+        (Code::FragmentNotFound, None) if io::stderr().is_terminal() => {
+            format!("check the key: `baokit read {}` shows the keys", secret(error)?)
+        }
         (Code::VersionNotFound, None) => format!("`baokit versions {}` shows the versions", secret(error)?),
         (Code::SecretDeleted | Code::VersionDeleted, None) => {
             let versions = format!("`baokit versions {}` shows the versions", secret(error)?);
             return Some(vec![error.advice().to_owned(), versions]);
         }
         (Code::MountNotFound, None) if is_direct => "`baokit list` shows the mounts".to_owned(),
-        (Code::InvalidUri, None) => "write it as MOUNT/PATH, or for one key as MOUNT/PATH#KEY".to_owned(),
-        (Code::MissingSetting, _) => "set it in the environment".to_owned(),
         (Code::CasRequired, None) => "add --cas: 0 for a new secret, otherwise its current version".to_owned(),
         // The command never prints a token.
         (Code::ApprovalRequired, None) => {
@@ -129,9 +131,10 @@ fn path(error: &baokit::Error) -> Option<String> {
     if subject.contains("://") {
         return Some(uri::names(subject).to_owned());
     }
-    let endpoints = ["/data/", "/metadata/"].into_iter().filter_map(|endpoint| subject.split_once(endpoint));
-    let (mount, path) = endpoints.min_by_key(|(mount, _)| mount.len())?;
-    Some(format!("{mount}/{path}"))
+    // A mount or a folder may have an endpoint's name too, and then the path is ambiguous.
+    let (endpoints, names): (Vec<_>, Vec<_>) =
+        subject.split('/').partition(|name| matches!(*name, "data" | "metadata"));
+    (endpoints.len() == 1).then(|| names.join("/"))
 }
 
 /// Spells a path for a shell. Only OpenBao has short paths.

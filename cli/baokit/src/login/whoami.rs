@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use baokit::Client;
+use baokit::{Client, Provider, Settings};
 use serde_json::{Value, json};
 
 use super::expiry;
@@ -43,9 +43,20 @@ pub async fn execute(is_json: bool, options: &Options, environment: &Environment
         let strings = strings.into_iter().map(|(name, text)| (name, json!(text)));
         return output::print_json(&strings.chain([("policies", json!(policies)), ("ttl", json!(ttl))]).collect());
     }
+    note_other_namespace(settings, text("namespace_path").unwrap_or_default());
     let (policies, expiry) = (Vec::from_iter(policies).join(", "), expiry(ttl));
     let rows = strings.into_iter().chain([("policies", Some(&*policies)), ("token", Some(&*expiry))]);
     output::print_table(["KEY", "VALUE"], rows.filter_map(|(name, text)| Some([name.to_owned(), text?.to_owned()])))
+}
+
+/// Explains the denials of a token whose namespace doesn't contain the client's. Both look like a missing policy.
+fn note_other_namespace(settings: &Settings, of_token: &str) {
+    let of_client = settings.namespace().unwrap_or_default();
+    if !format!("{of_client}/").starts_with(of_token) {
+        let variable = if settings.provider() == Provider::HashiCorp { "VAULT_NAMESPACE" } else { "OPENBAO_NAMESPACE" };
+        let of_token = output::printable(of_token);
+        output::note(format_args!("requests go to another namespace than the token's: set {variable}={of_token}"));
+    }
 }
 
 /// Says where the credential comes from.

@@ -20,8 +20,12 @@ pub fn as_argument(name: &str) -> String {
 /// Prints the mounts that the token has access to and the tenant may use.
 pub async fn mounts(client: &Client, format: Format) -> Result<()> {
     let blocked = || Error::new(FAILURE, "the mounts can't be listed here: name one, as in `baokit list secret/`");
-    let mounts =
-        if client.settings().is_via_secrets_api() { None } else { mounts::list(client, "the list of mounts").await? };
+    if client.settings().is_via_secrets_api() {
+        return Err(blocked());
+    }
+    // An unknown namespace isn't a missing secret, which scripts may tolerate.
+    let as_failure = |error: Error| if error.is_not_found() { error.with_exit_code(FAILURE) } else { error };
+    let mounts = mounts::list(client, "the list of mounts").await.map_err(as_failure)?;
     let (mut mounts, tenant) = (mounts.ok_or_else(blocked)?, client.settings().tenant());
     mounts.retain(|path, kind| {
         let entry = if kind == "kv2" { path.clone() } else { format!("openbao+{kind}:{path}") };
@@ -30,7 +34,10 @@ pub async fn mounts(client: &Client, format: Format) -> Result<()> {
         !is_built_in && (tenant.mounts().is_empty() || is_allowed)
     });
     if mounts.is_empty() {
-        log::warn!("the token can't use any mount here; for those of a namespace, set OPENBAO_NAMESPACE");
+        log::warn!(
+            "the token can't use any mount here: set OPENBAO_NAMESPACE, or on a new server run \
+             `bao secrets enable -path=secret -version=2 kv`"
+        );
     }
     let rows = mounts.into_iter().map(|(path, kind)| [format!("{path}/"), kind]);
     if format.json {

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use crate::support::{BINARY, Fixture, Launch};
+use crate::support::{BINARY, Fixture, Launch, Real};
 
 #[test]
 fn stale_token_names_its_variable() {
@@ -31,6 +31,21 @@ fn duration_that_overflows_is_a_usage_error() {
         command.args(line.split(' ')).arg("18446744073709551615s 1000000000ns");
         command.finish().failure(2, "use a duration");
     }
+    for long in ["3600000000000ns", "1.00000000000s"] {
+        fixture.run(&["run", "--stop-timeout", long, "true"]).success();
+    }
+}
+
+#[test]
+fn whoami_explains_denials_in_another_namespace() {
+    let real = Real::new();
+    real.post("sys/namespaces/acme", json!({}));
+    let created = real.post("acme/auth/token/create", json!({"policies": ["default"]}));
+    let mut whoami = real.command(&["whoami"]);
+    whoami.env("BAO_TOKEN", created["auth"]["client_token"].as_str().unwrap());
+    whoami.finish().failure(0, "set OPENBAO_NAMESPACE=acme/");
+    whoami.env("OPENBAO_NAMESPACE", "acme/").finish().quiet();
+    real.command(&["list"]).env("BAO_NAMESPACE", "acne").finish().failure(1, "correct BAO_NAMESPACE");
 }
 
 #[test]

@@ -216,6 +216,7 @@ fn terminal_gets_a_line_for_each_part_and_wraps_at_words() {
     for line in [
         "baokit read secret/app/apo",
         "BAO_TOKEN=$NARROW baokit read secret/data/app/api",
+        "baokit read secret/app/api#tokn",
         "baokit delete secret/app",
         "baokit delete secret/app/api#token",
         "baokit copy -r secret/app/ secret/copy/ --dry-run",

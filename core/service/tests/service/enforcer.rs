@@ -400,6 +400,15 @@ fn scheme_without_a_provider_suggests_adding_one() {
 }
 
 #[test]
+fn missing_secret_gets_advice_that_a_caller_can_follow() {
+    let service = Service::new(&[]);
+    for (path, advice) in [("missing", "; check the path"), ("data/missing", "; leave it out")] {
+        let response = service.alice(&TestRequest::value(&format!("openbao+kv2://secret/{path}")));
+        assert!(response.body["message"].as_str().unwrap().ends_with(advice), "{}", response.body);
+    }
+}
+
+#[test]
 fn request_cancelled_at_any_point_is_audited() {
     let service = Service::new(&[]);
     service.put("app", json!({"token": "canary-value"}));

@@ -4,9 +4,6 @@ use crate::call::{Bearer, RequestSpec};
 use crate::error::{Cause, Code, Error};
 use crate::http::Method;
 
-/// The reason for a login's 403 that has no message but "permission denied".
-pub(crate) const BARE_LOGIN_DENIAL: &str = "the login was refused, or no auth method is mounted there";
-
 /// What the API path of a KVv2 request contains if the secret's own path starts with `data/` or `metadata/`.
 const REPEATED_ENDPOINTS: [&str; 4] = ["/data/data/", "/data/metadata/", "/metadata/data/", "/metadata/metadata/"];
 
@@ -14,7 +11,7 @@ pub(super) fn invalid_token(spec: &RequestSpec) -> Error {
     let error = Error::new(Code::AuthenticationFailed).about(spec.path().to_owned());
     match spec.bearer {
         Bearer::None if spec.path().starts_with("auth/") => {
-            error.because(BARE_LOGIN_DENIAL).with_advice("check the auth method's mount, and then the credential")
+            error.because("the login was refused, or no auth method is mounted there").caused_by(Cause::BareLoginDenial)
         }
         Bearer::None => error.because("the server requires a token"),
         Bearer::Client | Bearer::Token(_) => error

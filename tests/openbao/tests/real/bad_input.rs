@@ -140,7 +140,7 @@ async fn no_metadata_capability(server: AnyServer) {
 
     let done = limited.rotate_with(KEY, &limited.rotation()).await.unwrap();
     assert_eq!((done.old_version, done.new_version, done.is_recorded), (1, 2, false));
-    let names = ["secret/metadata/app", "mount/metadata/"];
+    let names = ["secret/metadata/app", "don't allow read"];
     let resumed = limited.resume_rotation(done.operation_id);
     assert_error(limited.rotate_with(KEY, &resumed).await, Code::PermissionDenied, &names);
     assert_error(limited.versions(URI).await, Code::PermissionDenied, &names);
