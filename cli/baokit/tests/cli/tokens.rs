@@ -263,7 +263,8 @@ fn token_messages_use_the_commands_terms() {
     fixture.api("POST", "auth/token/revoke", json!({"token": token}));
     process.wait_for("has expired");
     process.signal(Signal::TERM);
-    assert!(!process.wait().stderr.contains("the function"));
+    let stderr = process.wait().stderr;
+    assert!(!stderr.contains("the function"), "{stderr}");
 }
 
 #[test]

@@ -94,7 +94,7 @@ impl<H: Host + Clone> Task<H> {
         for id in ids {
             // Stop at the first failure: a denial or an outage would affect the remaining leases too.
             if let Err(error) = self.client.begin_with_deadline(deadline).revoke_lease(uri, &id).await {
-                self.warn_not_revoked(&error.to_string());
+                self.warn_not_revoked(&error.to_warning());
                 break;
             }
         }
