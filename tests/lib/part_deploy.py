@@ -44,7 +44,8 @@ def deploy(part: Part) -> None:
         _check_node(part, "compose.hcl", (DEPLOY / "compose.hcl").read_text(), work)
         metrics = _check_node(part, "node.hcl", (DEPLOY / "node.hcl").read_text(), work)
         (work / "metrics").write_text(metrics)
-        part.check("queries of alerts and dashboard", [sys.executable, "tests/lib/queries.py", work / "metrics"], env=packages)
+        queries = [sys.executable, "tests/deployment/alerts/queries.py", work / "metrics"]
+        part.check("queries of alerts and dashboard", queries, env=packages)
 
 
 def _compose() -> list[str]:

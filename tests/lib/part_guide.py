@@ -92,7 +92,7 @@ def _tasks(part: Part, devserver: Path, rust: Path, folder: Path, env: dict[str,
                     _compiled(part, source, [devserver, *command], env, folder)
                 else:
                     _compiled(part, source, command, env | root, folder)
-        policies: list[str | Path] = [sys.executable, ROOT / "tests" / "lib" / "guide_policies.py"]
+        policies: list[str | Path] = [sys.executable, ROOT / "tests" / "docs" / "guide_policies.py"]
         part.check("the table of docs/guide/policies.md", policies, timeout=120, env=env | root)
 
 

@@ -54,7 +54,8 @@ if curl -s http://127.0.0.1:8300/v1/sys/health; then exit 1; fi
 
 def production(part: Part) -> None:
     """docs/production.md, the start of ha-cluster's README and every recommended bao command, on real servers"""
-    part.check("the recommended bao commands", [sys.executable, "tests/lib/recommended_run.py"], timeout=LIMIT)
+    recommended = [sys.executable, "-B", "tests/deployment/production/recommended_run.py"]
+    part.check("the recommended bao commands", recommended, timeout=LIMIT, env={"PYTHONPATH": str(ROOT / "tests" / "lib")})
     commands.follow(part)
     found = built.programs(*BINARIES)
     with tempfile.TemporaryDirectory() as name:

@@ -5,8 +5,9 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import NamedTuple
 
-# The suites of the site and the release are beside what they build.
+# Some suites and their cases are beside what they build or test.
 sys.path.extend(str(Path(__file__).resolve().parents[2] / name / "builder") for name in ("release", "site"))
+sys.path.extend(str(Path(__file__).resolve().parents[1] / "deployment" / name) for name in ("alerts", "proxies"))
 
 import generate
 import needs
@@ -125,7 +126,7 @@ MORE = {
     ),
     "deploy": Suite(
         part_deploy.deploy, "services", "Linux OpenBao openssl systemd",
-        API + "examples/deploy tests/deployment/proxies docs", LIGHT,
+        API + "examples/deploy tests/deployment/alerts tests/deployment/proxies docs", LIGHT,
     ),
     "vault": Suite(part_vault.vault, "services", "Linux OpenBao conda slapd", CLI + "tests/vault tests/vectors", LIGHT),
     "lint-others": Suite(part_lint.others, "checks", "Maven Node Go", "*.js *.mjs *.ts *.kt *.java *.go tests/lint", BUSY),
@@ -139,7 +140,8 @@ MORE = {
     "wasm": Suite(part_wasm.wasm, "javascript", "OpenBao Node", JS + "tests/telemetry", BUSY),
     # It mostly waits, but for the npm package. The idle lane takes it over when it runs out of suites.
     "guide": Suite(
-        part_guide.guide, "javascript", "OpenBao HAProxy Node jq", CLUSTER + PYTHON + JS + "*.md examples", BUSY
+        part_guide.guide, "javascript", "OpenBao HAProxy Node jq",
+        CLUSTER + PYTHON + JS + "*.md examples tests/docs/guide_policies.py", BUSY,
     ),
     "npm-build": Suite(part_wasm.npm_build, "javascript", "Node", JS, BACKGROUND),
     "edge-build": Suite(part_edge.edge_build, "javascript", "", EDGE, BACKGROUND),

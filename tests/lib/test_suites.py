@@ -59,6 +59,23 @@ class Table(unittest.TestCase):
         self.assertEqual(affected(["tests/frameworks/django/test_guide.py"]), ["lint-python", "docs", "django", "django-pool"])
         self.assertLessEqual({"rust", "python", "wasm", "uniffi", "swift", "vectors"}, set(affected(["core/src/lib.rs"])))
 
+    def test_file_of_cases_selects_the_suites_that_run_it(self) -> None:
+        for suites, names in {
+            ("deploy",): "alerts/alerts alerts/alert_cases alerts/alert_scrapes alerts/queries",
+            ("deploy", "proxies"): "proxies/balancers proxies/balancer_cases",
+            ("production",): "production/recommended production/recommended_run",
+        }.items():
+            for name in names.split():
+                self.assert_selects_few(f"tests/deployment/{name}.py", suites)
+        self.assert_selects_few("tests/docs/guide_policies.py", ("guide",))
+        in_ci = [name for name in affected(["tests/deployment/alerts/alert_cases.py"]) if name not in NIGHTLY]
+        self.assertEqual(in_ci, ["lint-python", "deploy", "docs"])
+
+    def assert_selects_few(self, file: str, suites: tuple[str, ...]) -> None:
+        self.assertTrue((ROOT / file).exists(), file)
+        self.assertLessEqual(set(suites), set(affected([file])), file)
+        self.assertLess(len(affected([file])), 7, file)
+
     def test_shared_or_unknown_file_selects_all(self) -> None:
         for name in ("Cargo.lock", "tests/lib/built.py", "wasm-next/lib.rs"):
             self.assertEqual(affected([name]), list(SUITES), name)

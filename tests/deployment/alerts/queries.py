@@ -12,7 +12,7 @@ from pathlib import Path
 import promql_parser
 import yaml
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 DEPLOY = ROOT / "examples" / "deploy"
 
 

@@ -1,7 +1,7 @@
 """Executes every recommended `bao` command on real Raft nodes with TLS, and checks its effect.
 
 Fails if the source contains a command that no scenario executes, or the reverse. To add one, pass its text to `Shell.follow`.
-Usage: python3 tests/lib/recommended_run.py
+Usage: PYTHONPATH=tests/lib python3 tests/deployment/production/recommended_run.py
 """
 
 import json
