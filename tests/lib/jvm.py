@@ -4,6 +4,7 @@ import functools
 import os
 import re
 import shutil
+import tempfile
 import threading
 from pathlib import Path
 
@@ -48,6 +49,19 @@ def _install_jar() -> None:
     env = {"BAOKIT_BUILT": str(built.programs("baokit-bindgen")), "MAVEN_OPTS": " ".join([*OPTIONS, REPOSITORY])}
     if run([BINDING / "build", "kotlin"], timeout=built.LIMIT, env=env)[0] != 0:
         raise CannotRun("the jar could not be built")
+
+
+def check_stale_patch(part: Part) -> None:
+    """Runs a copy of the build script with a generator whose output lacks the code that the use-after-free patch edits."""
+    with tempfile.TemporaryDirectory() as name:
+        folder = Path(name, "bindings", "uniffi")
+        folder.mkdir(parents=True)
+        generator, sources = folder / "baokit-bindgen", "target/uniffi/kotlin/org/baokit/ffi"
+        generator.write_text(f"#!/bin/sh\nmkdir -p {sources}\nprintf '    fun toUtf8() {{\\n    }}\\n' > {sources}/baokit.kt\n")
+        generator.chmod(0o755)
+        status, text = run([shutil.copy(BINDING / "build", folder), "kotlin"], timeout=60, env={"BAOKIT_BUILT": str(folder)})
+    is_refused = status == 1 and "a patch changes nothing" in text and "uniffiCloneHandle" in text
+    part.verdict("a patch that changes nothing fails the build", not is_refused and f"exit status {status}")
 
 
 def class_path(part: Part, project: Path, *goals: str) -> list[Path]:
