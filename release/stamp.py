@@ -12,10 +12,14 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]
 POMS = ("bindings/uniffi/kotlin/pom.xml", "bindings/uniffi/android/pom.xml", "bindings/spring-boot/pom.xml")
-READMES = ("bindings/native/README.md", "bindings/postgres/README.md", "python/README.md", "wasm/README.md")
+CRATES = json.loads((ROOT / "release" / "crates.json").read_text())
+READMES = [f"{folder}/README.md" for folder in (*CRATES.values(), "python", "wasm")]
 # What a README says in the repository, and what it says in the published package.
 INSTALLATION = {
     "baokit isn't on crates.io yet, so depend on a clone:": "Add this to `Cargo.toml`:",
+    "baokit isn't on crates.io yet. In a clone, run `cargo install --locked --path cli/baokit`.": (
+        "Run `cargo install --locked baokit-cli`."
+    ),
     "baokit isn't on PyPI yet.": "Run `pip install baokit`.",
     "baokit isn't on npm yet.": "Run `npm install baokit`.",
 }
@@ -32,7 +36,7 @@ def main() -> None:
         parser.error("the URL must have the form https://HOST/OWNER/NAME, without .git")
     profile = url.rpartition("/")[0]
     owner = profile.rpartition("/")[2]
-    for folder in json.loads((ROOT / "release" / "crates.json").read_text()).values():
+    for folder in CRATES.values():
         insert(f"{folder}/Cargo.toml", "license.workspace = true\n", f'repository = "{url}"\n')
     insert("python/pyproject.toml", 'dynamic = ["version"]\n', f'urls = {{ Repository = "{url}" }}\n')
     repository = json.dumps({"type": "git", "url": f"git+{url}.git"})

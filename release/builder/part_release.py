@@ -72,7 +72,7 @@ def packages(part: Part) -> None:
         command = ["cargo", "package", "--quiet", "--list", "--allow-dirty", "--locked", "-p", crate]
         files = children.output(command).splitlines()
         stray = [name for name in files if not CRATE_FILE.match(name)]
-        missing = [f"there is no {name}" for name in ("src/lib.rs", *LICENCES) if name not in files]
+        missing = [f"there is no {name}" for name in ("src/lib.rs", "README.md", *LICENCES) if name not in files]
         part.verdict(f"the files of {crate}", ", ".join(stray + missing))
 
 

@@ -1,5 +1,6 @@
 """Tests that release/stamp.py prepares a checkout for publishing."""
 
+import json
 import shutil
 import subprocess
 import sys
@@ -10,7 +11,8 @@ from pathlib import Path
 import repository
 from children import ROOT
 
-READMES = ("bindings/native/README.md", "bindings/postgres/README.md", "python/README.md", "wasm/README.md")
+CRATES = json.loads((ROOT / "release" / "crates.json").read_text())
+READMES = [f"{folder}/README.md" for folder in (*CRATES.values(), "python", "wasm")]
 
 
 class Readmes(unittest.TestCase):
@@ -22,10 +24,12 @@ class Readmes(unittest.TestCase):
             # The first upload stamps a checkout again if its command is repeated.
             for _ in range(2):
                 subprocess.run([sys.executable, "release/stamp.py", "https://example.invalid/o/n"], cwd=folder, check=True)
-            texts = [Path(folder, name).read_text() for name in READMES]
-        for name, text in zip(READMES, texts, strict=True):
+            texts = {name: Path(folder, name).read_text() for name in READMES}
+        for name, text in texts.items():
             self.assertNotRegex(text, r"isn't on \S+ yet|path = \"\.\./", name)
-        self.assertIn(f'baokit-postgres = {{ version = "{repository.version()}", features', texts[1])
+        dependency = f'baokit-postgres = {{ version = "{repository.version()}", features'
+        self.assertIn(dependency, texts["bindings/postgres/README.md"])
+        self.assertIn("`cargo install --locked baokit-cli`", texts["cli/baokit/README.md"])
 
 
 if __name__ == "__main__":

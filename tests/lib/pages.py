@@ -1,5 +1,6 @@
 """Checks the Markdown files: links, code blocks, quoted code, and references to files outside the repository."""
 
+import json
 import re
 from collections.abc import Iterator
 from pathlib import Path
@@ -14,9 +15,9 @@ LINK = re.compile(r"\]\(([^()\s]+(?:\([^()\s]*\)[^()\s]*)*)\)|^\[[^\]]+\]: (\S+)
 HEADING = re.compile(r"^#{1,6} +(.+?) *#*$", re.MULTILINE)
 # Design notes that are not part of the repository.
 ELSEWHERE = r"\b(design|contract|guide)\.md\b|\.\./shared/"
+CRATES = json.loads((ROOT / "release" / "crates.json").read_text())
 PACKAGE_READMES = [
-    f"{folder}/README.md"
-    for folder in ("bindings/native", "bindings/postgres", "python", "wasm", "bindings/uniffi", "bindings/uniffi/swift")
+    f"{folder}/README.md" for folder in (*CRATES.values(), "python", "wasm", "bindings/uniffi", "bindings/uniffi/swift")
 ]
 
 
