@@ -24,7 +24,7 @@ ROOT = Path(__file__).resolve().parents[1]
 VERSION = re.findall(r'^version = "(.+)"$', (ROOT / "Cargo.toml").read_text(encoding="utf-8"), re.MULTILINE)[0]
 TAG = f"v{VERSION}"
 GROUP = "org.baokit"
-# The time limit of each command, and of the wait for Maven Central, in seconds.
+# The time limit of each command, and of the waits for Maven Central and npm, in seconds.
 LIMIT = 3600
 POLL_INTERVAL = 15
 
@@ -47,16 +47,30 @@ def pypi(packages: str, upload_url: str, index_url: str) -> None:
 
 
 def npm(packages: str, registry_url: str) -> None:
-    """Uploads the tarball with npm, which uses trusted publishing or its own login."""
+    """Uploads the tarball with npm, which uses trusted publishing or its own login, and waits until it can be installed."""
     [tarball] = select(verified(packages), f"baokit-{VERSION}.tgz")
+    if is_on_npm(tarball, registry_url):
+        print(f"{tarball.name} is already published")
+        return
+    advice = f"If npm says that {VERSION} is already staged or published, wait until `npm view baokit@{VERSION}` shows it"
+    run("npm", "publish", tarball, "--ignore-scripts", "--registry", registry_url, advice=f"{advice}. Otherwise fix the cause")
+    # npm hides a new version while it scans it. Until then, another run would upload it again, and be rejected.
+    for _ in range(LIMIT // POLL_INTERVAL):
+        if is_on_npm(tarball, registry_url):
+            print(f"{tarball.name} is now published")
+            return
+        print(f"waiting for npm to scan {tarball.name}", flush=True)
+        time.sleep(POLL_INTERVAL)
+    sys.exit(f"npm still hides {tarball.name} after {LIMIT} s: run this again when `npm view baokit@{VERSION}` shows it")
+
+
+def is_on_npm(tarball: Path, registry_url: str) -> bool:
+    """Returns `True` if the registry shows this version. Fails if it has other content than the tarball."""
     view = ("npm", "view", f"baokit@{VERSION}", "dist.integrity", "--prefer-online", "--registry", registry_url)
     published = (capture(*view, allow="E404") or "").strip()
-    if not published:
-        run("npm", "publish", tarball, "--ignore-scripts", "--registry", registry_url)
-    elif published == "sha512-" + base64.b64encode(hashlib.sha512(tarball.read_bytes()).digest()).decode():
-        print(f"{tarball.name} is already published")
-    else:
+    if published and published != "sha512-" + base64.b64encode(hashlib.sha512(tarball.read_bytes()).digest()).decode():
         sys.exit(f"the registry has another {tarball.name}: publish the packages of the first build, or release a new version")
+    return bool(published)
 
 
 def crates(packages: str, registry: str) -> None:
@@ -178,10 +192,10 @@ def secret(name: str) -> str:
     return os.environ.get(name) or sys.exit(f"{name} is not set: see docs/releasing.md")
 
 
-def run(*command: str | Path) -> None:
+def run(*command: str | Path, advice: str = "Fix the cause") -> None:
     """Runs a command on this terminal, where it can ask for a second factor."""
     if status := subprocess.run(command, cwd=ROOT, timeout=LIMIT).returncode:
-        sys.exit(f"{command[0]} failed with status {status}. Fix the cause, and run this again")
+        sys.exit(f"{command[0]} failed with status {status}. {advice}, and run this again")
 
 
 def capture(*command: str | Path, stdin: str = "", allow: str | None = None) -> str | None:

@@ -70,6 +70,8 @@ def rehearsal(part: Part) -> None:
 
 def registries(part: Part) -> None:
     """publishes target/packages to local registries, repeatedly; installs each package by name, and runs its quickstart"""
+    scan = [sys.executable, "-B", "release/builder/test_publish.py"]
+    part.check("publish.py waits for npm's scan", scan, env={"PYTHONPATH": str(ROOT / "tests" / "lib")})
     with tempfile.TemporaryDirectory() as name, ExitStack() as stack:
         folder, mocks, pypi, npm = Path(name), *(f"127.0.0.1:{free_port()}" for _ in range(3))
         env = _start(stack, folder, mocks, pypi, npm)

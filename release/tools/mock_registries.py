@@ -2,11 +2,14 @@
 
 Usage: mock_registries.py FOLDER PORT. GitHub is on the socket FOLDER/github.sock. Uploads are stored in FOLDER/crates,
 FOLDER/maven and FOLDER/github. Each service rejects duplicates, and interrupts the first attempt to publish.
+
+The mock of npm only hides a new version for a while, which Verdaccio can't do. It stores and interrupts nothing.
 """
 
 import email
 import hashlib
 import io
+import itertools
 import json
 import re
 import subprocess
@@ -30,6 +33,10 @@ ENVIRONMENTS = {"protected": [REVIEWERS], "unprotected": [{"type": "branch_polic
 index: dict[str, dict[str, Any]] = {}
 interrupted: set[str] = set()
 draft: dict[str, bytes] = {}
+# npm scans a new version for minutes. Here, the scan lasts for this many reads, including those that `npm publish` sends.
+SCAN_READS = 6
+npm_package: dict[str, Any] = {}
+npm_reads = itertools.count(1)
 
 
 def interrupts(service: str) -> bool:
@@ -77,6 +84,16 @@ def publish_crate(body: bytes) -> Response:
     store(f"crates/{crate['name']}-{crate['vers']}.crate", archive)
     entry = {key: crate[key] for key in ("name", "vers", "features")}
     index[crate["name"]] = {**entry, "deps": dependencies, "cksum": hashlib.sha256(archive).hexdigest(), "yanked": False}
+    return 200, {}
+
+
+def npm(method: str, body: bytes) -> Response:
+    """A registry for one version of one package."""
+    if method != "PUT":
+        return (200, npm_package) if npm_package and next(npm_reads) > SCAN_READS else NOT_FOUND
+    if npm_package:
+        return 409, {"error": "Cannot publish over previously staged version"}
+    npm_package.update(json.loads(body))
     return 200, {}
 
 
@@ -147,6 +164,8 @@ class Handler(BaseHTTPRequestHandler):
         query, (service, _, path) = dict(parse_qsl(url.query)), url.path.removeprefix("/").partition("/")
         if service == "crates":
             return crates(path, body)
+        if service == "npm":
+            return npm(self.command, body) if path == "baokit" else NOT_FOUND
         if service == "api":
             return github(self.command, path, query, body)
         # The user "user" with the password "password".
