@@ -98,6 +98,7 @@ TASKS: dict[str, Task] = {
     "Read a secret": lambda client, _: (client.read(URI), client.read(f"{URI}?version=1")),
     "Write a secret": write,
     "Update or remove one key": lambda client, _: (client.write(f"{URI}#user", "app"), client.patch(URI, {"token": None})),
+    "Change keys with `patch()`": lambda client, _: client.patch(URI, {"user": "app", "token": None}),
     "Rotate with crash recovery": lambda client, _: require(client.rotate_with(f"{URI}#token", client.rotation()).is_recorded),
     "List a folder": lambda client, _: require("api" in client.list(FOLDER)),
     "List recursively, or search by name": list_recursively,
