@@ -14,13 +14,17 @@ use serde_json::json;
 
 use crate::support::{Fixture, Launch};
 
-/// Defines `notify`, for the scripts of the tests.
+/// Defines `notify` and `idle`, for the scripts of the tests.
 const PRELUDE: &str = r#"
 import array, os, signal, socket, sys, time
 def notify(text, *descriptors):
     address = os.environ["NOTIFY_SOCKET"].replace("@", "\0", 1)
     rights = [(socket.SOL_SOCKET, socket.SCM_RIGHTS, array.array("i", descriptors))] if descriptors else []
     socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM).sendmsg([text.encode()], rights, 0, address)
+def idle():
+    # If a signal arrives just before a sleep begins, Python runs its handler only after that sleep.
+    for _ in range(1200):
+        time.sleep(0.1)
 "#;
 /// Notifies as Redis and HAProxy do. `{first}` is its first message.
 const SERVER: &str = r#"
@@ -30,7 +34,7 @@ def stop(*_):
     sys.exit()
 signal.signal(signal.SIGTERM, stop)
 notify(f"{first}\nMAINPID={os.getpid()}\n")
-time.sleep(120)
+idle()
 "#;
 
 struct Manager {
@@ -136,7 +140,7 @@ os.setuid(65534)
 notify("STATUS=" + os.environ["NOTIFY_SOCKET"])
 signal.signal(signal.SIGUSR1, lambda *_: notify("STATUS=last"))
 print("waiting", flush=True)
-time.sleep(120)"#;
+idle()"#;
     let mut process = manager.supervise(script).start();
     let address = manager.next().replace("STATUS=", "");
     process.wait_for("waiting");
