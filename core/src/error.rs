@@ -323,6 +323,8 @@ struct Inner {
     advice: Option<&'static str>,
     /// Whether the client's provider is HashiCorp Vault.
     is_for_vault: bool,
+    /// The client's namespace, if a wrong one could explain the error.
+    namespace: Option<Arc<str>>,
     node: Option<String>,
     attempts: u32,
     retry_after: Option<Duration>,
@@ -401,6 +403,7 @@ impl Error {
             cause: None,
             advice: None,
             is_for_vault: false,
+            namespace: None,
             node: None,
             attempts: 0,
             retry_after: None,
@@ -488,6 +491,13 @@ impl Error {
     /// Records whether the client is for Vault, so that the default advice names its variables.
     pub(crate) fn for_vault(mut self, is_for_vault: bool) -> Self {
         self.0.is_for_vault = is_for_vault;
+        self
+    }
+
+    /// Records the client's namespace for a denial or a missing resource, which is how a wrong namespace shows.
+    pub(crate) fn with_namespace(mut self, namespace: Option<&Arc<str>>) -> Self {
+        let may_explain = self.code().family() == Family::Policy || self.code().http_status() == 404;
+        self.0.namespace = namespace.filter(|_| may_explain).cloned();
         self
     }
 

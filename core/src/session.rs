@@ -94,6 +94,7 @@ impl Session {
         // A Secrets API's errors have its own codes, so a wrong path can't look like a missing secret.
         nodes.may_have_stray_path = !settings.is_via_secrets_api();
         nodes.is_for_vault = settings.provider() == Provider::HashiCorp;
+        nodes.namespace = settings.namespace().filter(|_| !settings.is_via_secrets_api()).map(Into::into);
         Self {
             nodes,
             connections: Connections::default(),

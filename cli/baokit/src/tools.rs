@@ -8,7 +8,7 @@ mod resolve;
 use std::fmt::Display;
 use std::io::{self, ErrorKind, Write};
 
-use baokit::{Cause, Provider, Settings};
+use baokit::{Cause, Code, Provider, Settings};
 use clap::CommandFactory;
 use clap_complete::Shell;
 
@@ -64,22 +64,25 @@ fn completions(shell: Shell, options: &Options) -> Result<()> {
     print(String::from_utf8_lossy(&script).trim_end())
 }
 
-/// Returns the client's error if no server is configured. The tools don't fall back to `bao`'s default address.
-fn missing_address(options: &Options, environment: &Environment) -> Option<baokit::Error> {
+/// Returns `true` if no server is configured. The tools don't fall back to `bao`'s default address.
+fn lacks_address(options: &Options, environment: &Environment) -> bool {
     if options.dev || options.secrets_api.is_some() || environment.text(SECRETS_API).is_some() {
-        return None;
+        return false;
     }
-    let error = Settings::from_lookup(Provider::OpenBao, |name| environment.text(name)).err()?;
-    (error.known_cause() == Some(Cause::NoAddress)).then_some(error)
+    let settings = Settings::from_lookup(Provider::OpenBao, |name| environment.text(name));
+    settings.is_err_and(|error| error.known_cause() == Some(Cause::NoAddress))
 }
 
 /// Creates a client without sending a request to a configured server.
 async fn open(options: &Options, environment: &Environment) -> Result<Connection> {
-    match missing_address(options, environment) {
-        Some(error) => Err(error.into()),
-        None if options.dev => options.connect(environment, &[quickstart::SECRET]).await,
-        None => options.open(environment, Provider::OpenBao),
+    if lacks_address(options, environment) {
+        let error = baokit::Error::new(Code::MissingSetting).about("OPENBAO_URL").because("no server is configured");
+        return Err(error.with_advice("set it or BAO_ADDR, or add --dev").into());
     }
+    if options.dev {
+        return options.connect(environment, &[quickstart::SECRET]).await;
+    }
+    options.open(environment, Provider::OpenBao)
 }
 
 /// Prints a row of a two-column table.

@@ -45,11 +45,13 @@ impl Error {
         self.0.hint
     }
 
-    /// Returns `node URL, 2 attempts`, if a node was contacted.
+    /// Returns `node URL, 2 attempts`, if a node was contacted, and the client's namespace if it may matter.
     #[must_use]
     pub fn node_and_attempts(&self) -> Option<String> {
         let noun = if self.tries() == 1 { "attempt" } else { "attempts" };
-        Some(format!("node {}, {} {noun}", self.node()?, self.tries()))
+        let mut text = format!("node {}, {} {noun}", self.node()?, self.tries());
+        text.extend(self.0.namespace.as_ref().map(|namespace| format!(", client namespace {namespace}")));
+        Some(text)
     }
 
     /// Returns the message without the advice.

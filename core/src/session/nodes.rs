@@ -1,5 +1,6 @@
 //! The cluster's nodes, and the order in which they are tried.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::liveness::Liveness;
@@ -39,6 +40,8 @@ pub(crate) struct Nodes {
     pub warns_of_outage: bool,
     /// Whether the client's provider is HashiCorp Vault.
     pub is_for_vault: bool,
+    /// The namespace that errors name.
+    pub namespace: Option<Arc<str>>,
     /// `true` until a request succeeds. Until then, a path in a node's address may be what causes an error.
     pub may_have_stray_path: bool,
     /// The randomly chosen node that serves this client's reads if the consistency setting is `session`.
@@ -83,6 +86,7 @@ impl Nodes {
             never_responded: true,
             warns_of_outage: true,
             is_for_vault: false,
+            namespace: None,
             may_have_stray_path: true,
             home: None,
             home_retry_at: None,
@@ -156,7 +160,7 @@ impl Nodes {
     pub fn annotate_error(&self, error: Error, node: Option<NodeId>, attempts: u32) -> Error {
         let error = error.for_vault(self.is_for_vault);
         let Some(origin) = node.and_then(|node| self.origin(node)) else { return error };
-        let error = error.at(origin.as_str(), attempts);
+        let error = error.at(origin.as_str(), attempts).with_namespace(self.namespace.as_ref());
         if self.may_have_stray_path && !origin.prefix().is_empty() { explain_stray_path(error) } else { error }
     }
 

@@ -5,6 +5,7 @@ use std::sync::OnceLock;
 
 use baokit::{Cause, Code};
 
+use crate::connection::DEFAULT_ADDRESS;
 use crate::environment::Environment;
 use crate::{shell, uri};
 
@@ -45,6 +46,9 @@ fn own_advice(error: &baokit::Error) -> Option<Vec<String>> {
             return Some(vec![error.advice().to_owned(), "`baokit whoami` shows the token's policies".to_owned()]);
         }
         (Code::AuthenticationFailed, Some(Cause::TokenRejected | Cause::TokenFunction)) => replace_token(error),
+        (Code::ServerUnreachable, _) if is_direct && uses_default_address(error) => {
+            format!("this is the default address: set {} to your server's", variable("ADDR"))
+        }
         (_, Some(Cause::NoSecretId)) => {
             format!("set it, or for a role without secret IDs set {}=approle", variable("AUTH_METHOD"))
         }
@@ -90,6 +94,11 @@ fn own_advice(error: &baokit::Error) -> Option<Vec<String>> {
         _ => return None,
     };
     Some(vec![hint])
+}
+
+fn uses_default_address(error: &baokit::Error) -> bool {
+    let is_set = |suffix| variable_in_use(error, suffix).is_some();
+    error.node() == Some(DEFAULT_ADDRESS) && !["URL", "ADDR", "AGENT_ADDR"].into_iter().any(is_set)
 }
 
 fn replace_token(error: &baokit::Error) -> String {
@@ -151,4 +160,16 @@ fn as_argument(error: &baokit::Error, path: &str) -> String {
     let mut quoted = String::new();
     shell::quote(&mut quoted, &text);
     quoted
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn default_address_is_named_as_such() {
+        let hints = |node| of(&baokit::Error::new(Code::ServerUnreachable).at(node, 1));
+        assert_eq!(hints(DEFAULT_ADDRESS), ["this is the default address: set BAO_ADDR to your server's"]);
+        assert_eq!(hints("https://127.0.0.1:1"), [Code::ServerUnreachable.advice()]);
+    }
 }

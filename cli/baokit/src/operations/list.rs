@@ -67,7 +67,8 @@ pub async fn list(client: &Client, folder: &str, format: Format) -> Result<()> {
         return Err(Error::new(FAILURE, INCOMPLETE));
     }
     if is_first && !format.json {
-        log::warn!("{folder} is empty, or isn't a folder");
+        let namespace = client.settings().namespace().map(|name| format!(" in the namespace {name}"));
+        log::warn!("{folder} is empty, or isn't a folder{}", namespace.unwrap_or_default());
     }
     if format.json { output::print(if is_first { "[]\n" } else { "]\n" }) } else { Ok(()) }
 }

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use baokit::doctor::Facts;
 
-use super::{missing_address, open, print};
+use super::{lacks_address, open, print};
 use crate::connection::Options;
 use crate::environment::Environment;
 use crate::error::{Error, Result};
@@ -48,7 +48,7 @@ pub async fn execute(arguments: Arguments, options: &Options, environment: &Envi
         facts.add_snapshots(path).map_err(|error| Error::io(path.display(), error))?;
     }
     let checks_files = env_file.is_some() || snapshots.is_some();
-    if !checks_files || missing_address(options, &environment).is_none() {
+    if !checks_files || !lacks_address(options, &environment) {
         let connection = open(options, &environment).await?;
         facts.ask(&connection.client).await;
     }

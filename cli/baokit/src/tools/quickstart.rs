@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::{missing_address, show};
+use super::{lacks_address, show};
 use crate::connection::Options;
 use crate::environment::Environment;
 use crate::error::Result;
@@ -16,7 +16,7 @@ pub async fn execute(options: &Options, environment: &Environment) -> Result<()>
     let mut environment = environment.clone();
     environment.set("TENANT_ALLOWED_MOUNTS", "secret");
     let in_memory = Options { dev: true, ..Options::default() };
-    let options = if missing_address(options, &environment).is_some() { &in_memory } else { options };
+    let options = if lacks_address(options, &environment) { &in_memory } else { options };
     let connection = options.connect(&environment, &[SECRET]).await?;
     let client = connection.client.timeout(TIMEOUT);
     let nodes: Vec<_> = client.settings().nodes().iter().map(|node| node.as_str()).collect();

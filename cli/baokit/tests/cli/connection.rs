@@ -77,7 +77,7 @@ fn token_helper_failures_are_named() {
     let fixture = with_secrets();
     for (number, (body, code, message)) in [
         ("exit 7", 1, "exit status: 7"),
-        ("true", 2, "bao login"),
+        ("true", 2, "baokit login"),
         ("exec head -c 1000000 /dev/zero", 1, "longer than"),
     ]
     .iter()

@@ -49,6 +49,23 @@ fn whoami_explains_denials_in_another_namespace() {
 }
 
 #[test]
+fn missing_secret_and_denial_name_the_namespace() {
+    let real = Real::new();
+    real.post("sys/namespaces/acme", json!({}));
+    real.post("acme/sys/mounts/team", json!({"type": "kv"}));
+    let in_acme = |arguments| {
+        let mut command = real.command(arguments);
+        command.env("BAO_NAMESPACE", "acme");
+        command
+    };
+    in_acme(&["read", "team/app"]).finish().failure(3, "client namespace acme");
+    in_acme(&["list", "team/"]).finish().failure(0, "in the namespace acme");
+    let created = real.post("auth/token/create", json!({"policies": ["default"]}));
+    let token = created["auth"]["client_token"].as_str().unwrap();
+    in_acme(&["read", "team/app"]).env("BAO_TOKEN", token).finish().failure(4, "client namespace acme");
+}
+
+#[test]
 fn version_may_be_in_the_uri() {
     let fixture = Fixture::new();
     fixture.put("app", json!({"key": "one"}));
