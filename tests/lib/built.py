@@ -44,7 +44,7 @@ def test(part, packages, *arguments, scope=WORKSPACE, **options):
         if packages(package if not package[0].isdigit() else folder.name):
             command = [one["executable"], *arguments]
             part.libtest(f"{package} {one['target']['name']}", command, cwd=folder, may_be_empty=True, **options)
-    if part.passed + part.failed == before:
+    if part.passed + part.failed == before and not part.pattern:
         part.verdict(" ".join(["the Rust tests", *arguments]), "no test ran: the packages and filters select none")
 
 

@@ -25,7 +25,8 @@ def ha_cluster(part: Part) -> None:
 
 def chaos(part: Part) -> None:
     """clients on real clusters whose nodes are killed, paused or cut off"""
-    part.check("the model that Porcupine checks histories against", ["go", "test", "./..."], cwd=tools.PORCUPINE)
+    if not part.pattern:
+        part.check("the model that Porcupine checks histories against", ["go", "test", "./..."], cwd=tools.PORCUPINE)
     built.programs("ha-cluster", "secrets-api")
     built.test(part, "chaos".__eq__, "--show-output")
 

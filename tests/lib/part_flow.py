@@ -25,6 +25,8 @@ def flow(part: Part) -> None:
     pytest = [sys.executable, "-m", "pytest", "-q", "-p", "baokit._pytest", "-p", "no:cacheprovider", "tests/test_flow.py"]
     path = f"{folder}:{tools.python_packages(BINDING / 'tests' / 'requirements-flow.txt')}"
     part.pytest("the flow in Python", pytest, cwd=BINDING, env={**launcher(), "PYTHONPATH": path})
+    if part.pattern:
+        return
     command = [built.program("baokit-devserver"), sys.executable, "examples/quickstart.py"]
     part.check("examples/quickstart.py", command, env={"PYTHONPATH": str(folder)}, expect=says("rotated: version 1 -> 2"))
 

@@ -25,6 +25,8 @@ def postgres(part: Part) -> None:
     built.test(part, "rotate-postgres".__eq__)
     # The tests mostly wait for their leases.
     built.test(part, "pool-postgres".__eq__, "--test-threads=4")
+    if part.pattern:
+        return
     with servers.real_server() as url:
         commands.follow(part, {"OPENBAO_URL": url, "OPENBAO_TOKEN": "root"})
 

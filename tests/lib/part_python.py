@@ -39,7 +39,8 @@ def python(part, every_version=False):
     servers = {**launcher(), "FLOW_SERVER": str(built.program("flow-server")), "VECTORS_REPORTS": str(REPORTS)}
     wheel = _build(part)
     print(f"python: wheel {wheel.stat().st_size // 1024} KiB, {wheel.name}")
-    _from_git(part)
+    if not part.pattern:
+        _from_git(part)
     for version, interpreter in interpreters.items():
         full = version == newest
         program = _environment(part, version, interpreter, wheel, "full" if full else "flow")

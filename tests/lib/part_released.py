@@ -30,12 +30,14 @@ PROGRAMS = ROOT / "tests" / "released"
 
 def released(part: Part) -> None:
     """programs written for earlier releases still compile and run"""
-    _items(part)
+    if not part.pattern:
+        _items(part)
     with released_servers() as servers:
         _rust(part, servers)
         _python_and_command(part, servers)
         _javascript(part, servers)
-        _kotlin(part, servers)
+        if not part.pattern:
+            _kotlin(part, servers)
 
 
 def _items(part: Part) -> None:
@@ -82,7 +84,8 @@ def _python_and_command(part: Part, servers: dict[str, str]) -> None:
     part.pytest("programs in Python", [*pytest, PROGRAMS / "python"], env=servers)
     part.pytest("the command", [*pytest, PROGRAMS / "command"], env=servers | {"RELEASED_COMMAND": str(built.program("baokit"))})
     mypy = [executable, "-m", "mypy", "--strict", "--cache-dir", ROOT / "target" / "mypy", PROGRAMS / "python"]
-    part.check("mypy on the programs", mypy)
+    if not part.pattern:
+        part.check("mypy on the programs", mypy)
 
 
 def _javascript(part: Part, servers: dict[str, str]) -> None:

@@ -71,7 +71,8 @@ def quickstart(part: Part) -> None:
 
 def docs(part: Part) -> None:
     """links and code blocks in the Markdown files; the Rust documentation and its examples"""
-    pages.check(part)
+    if not part.pattern:
+        pages.check(part)
     built.documentation(part)
 
 

@@ -11,7 +11,7 @@ import built
 import commands
 import part_lint
 import swift
-from children import ROOT, run
+from children import ROOT, output, run
 from released_servers import released_servers
 from report import Part, says
 from servers import flow_server, listening
@@ -52,27 +52,40 @@ def swift_toolchain(part: Part) -> None:
 def swift_package(part: Part) -> None:
     """the Swift package in new projects, in language modes 5 and 6, with the shared vectors"""
     binaries = built.programs("baokit-bindgen", "baokit-devserver")
-    files = [name for name in part_lint.new_files(".swift") if not name.startswith("tests/released/")]
-    part.check("swift-format", [*swift.formatter(), "lint", "--strict", "--configuration", SOURCE / ".swift-format", *files])
     with tempfile.TemporaryDirectory() as folder, released_servers() as servers:
         _xctest(part, binaries, Path(folder), servers["RELEASED_REAL_URL"])
+        if part.pattern:
+            return
+        _format(part)
         _privacy_manifest(part)
         _quickstarts(part, binaries, Path(folder), servers)
         _generated_sources(part, binaries, Path(folder))
 
 
+def _format(part: Part) -> None:
+    files = [name for name in part_lint.new_files(".swift") if not name.startswith("tests/released/")]
+    part.check("swift-format", [*swift.formatter(), "lint", "--strict", "--configuration", SOURCE / ".swift-format", *files])
+
+
 def _xctest(part: Part, binaries: Path, folder: Path, real_url: str) -> None:
     project = SOURCE / "tests"
     swift.build(project, "--build-tests")
+    test = swift.command(swift.SCRATCH / "debug" / "BaokitTestsPackageTests.xctest")
+    if part.pattern:
+        # XCTest takes only full names, such as `Module.Class/testName`.
+        names = [name for name in re.findall(r"^\S+/\S+$", output([*test, "--list-tests"]), re.MULTILINE) if part.pattern in name]
+        if not names:
+            return
+        test.append(",".join(names))
     pair = [folder / "certificate.pem", folder / "key.pem"]
     create = ["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=untrusted"]
     part.check("an untrusted certificate", [*create, "-out", pair[0], "-keyout", pair[1]], quiet=True)
     with flow_server(part, "swift") as flows, listening([sys.executable, project / "faults.py", *pair]) as faults:
-        test = swift.command(swift.SCRATCH / "debug" / "BaokitTestsPackageTests.xctest")
         environment = {"BAOKIT_FLOWS": flows, "BAOKIT_FAULTS": faults, "BAOKIT_REAL_URL": real_url}
         environment["BAOKIT_URI_JOIN"] = str(ROOT / "tests" / "vectors" / "uri_join.json")
         status, text = run([binaries / "baokit-devserver", *test], timeout=swift.LIMIT, env=environment)
     cases = TEST_CASE.findall(text)
+    Part.matches += len(cases)
     for name, outcome in cases:
         part.verdict(name, outcome != "passed" and outcome)
     part.verdict("XCTest", (status != 0 or not cases) and f"exit status {status}")

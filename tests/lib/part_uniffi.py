@@ -50,6 +50,9 @@ def uniffi(part):
     _run_tests(part, project, "kotlin", "-Dtest=*Test,!LoadTest", "test")
     # Two JVMs, because the vectors mostly wait.
     _run_tests(part, project, "kotlin-okhttp", OKHTTP_5, f"-Dtest={ON_MOBILE}", "-DforkCount=2", "surefire:test")
+    if part.pattern:
+        return
+    jvm.check_stale_patch(part)
     commands.follow(part)
     part_guide.java(part)
     _modular_app(part, built.programs("baokit-devserver"))

@@ -68,7 +68,8 @@ def wasm(part, every_runtime=False):
     """the npm package in new projects: in Node, workerd and Chromium, with esbuild"""
     npm = package(part)
     programs = built.programs("baokit-devserver", "flow-server", "secrets-api")
-    _size(part, npm)
+    if not part.pattern:
+        _size(part, npm)
     with tempfile.TemporaryDirectory() as folder:
         project = Path(folder)
         if part.check("npm install of the tarball", ["node", FACE / "tests" / "project.mjs", npm, project], timeout=INSTALL_LIMIT):
@@ -79,8 +80,12 @@ def wasm(part, every_runtime=False):
                 "BAOKIT_SECRETS_API": str(programs / "secrets-api"),
                 **launcher(),
             }
-            _test(part, project, programs, environment)
-            _from_git(part, project)
+            if part.pattern:
+                _link_packages(project)
+                _test_files(part, project, environment)
+            else:
+                _test(part, project, programs, environment)
+                _from_git(part, project)
             runtimes(part, tarball, environment, every=every_runtime)
 
 
@@ -90,10 +95,11 @@ def _from_git(part, project):
     new.mkdir()
     (new / "package.json").write_text("{}")
     person = {f"GIT_{role}_{what}": "test" for role in ("AUTHOR", "COMMITTER") for what in ("NAME", "EMAIL")}
+    allow_git = {"NPM_CONFIG_ALLOW_GIT": "root"}  # npm 12 refuses Git URLs by default.
     steps = {
         "a repository": (["git", "init", "--quiet", "--bare", "--initial-branch=npm", repository], {}),
         "wasm/release": (["wasm/release"], {"GIT_DIR": str(repository), **person}),
-        "npm install of a Git URL": (["npm", "install", "--no-audit", "--no-fund", f"git+{repository.as_uri()}#npm"], {}),
+        "npm install of a Git URL": (["npm", "install", "--no-audit", "--no-fund", f"git+{repository.as_uri()}#npm"], allow_git),
         "baokit from Git": (["node", "-p", "require('baokit').Client.name"], {}),
     }
     for title, (command, env) in steps.items():
@@ -107,15 +113,11 @@ def _test(part, project, programs, environment):
     strictest = [*tsc[:-1], "es2022", "--exactOptionalPropertyTypes", "--noUncheckedIndexedAccess"]
     part.check("tsc with the strictest options, without DOM", [*strictest, "strict-types.ts"], cwd=project)
     # In a run of its own, because pg's types bring in Node's, which the package must not need.
-    for scope in ("@types", "@opentelemetry"):
-        (project / "node_modules" / scope).symlink_to(FACE / "node_modules" / scope)
+    _link_packages(project)
     part.check("tsc --strict with pg and OpenTelemetry", [*tsc, "--skipLibCheck", "engine-types.ts", "telemetry-types.ts"], cwd=project)
     vectors = ["node", "vectors.mjs", programs / "flow-server", new_report("javascript")]
     part.check("the vectors", vectors, cwd=project, timeout=TEST_LIMIT)
-    for file in sorted(project.glob("*.test.mjs")):
-        # One process, since the test of memory asks for the collector of its own.
-        test = ["node", "--expose-gc", "--test-reporter=tap", file.name]
-        part.tap(f"node --test, {file.name}", test, cwd=project, env=environment, timeout=TEST_LIMIT)
+    _test_files(part, project, environment)
     # By an absolute path, npx would run the file itself.
     first_try = ["npx", "--yes", f"./{next(project.glob('*.tgz')).name}", "quickstart"]
     part.check("npx of the tarball", first_try, cwd=project, timeout=INSTALL_LIMIT, expect=says("    expose  the token is now second-value"))
@@ -124,6 +126,18 @@ def _test(part, project, programs, environment):
     part.check("types of examples/quickstart.mjs", [*tsc, "--types", "node", "--skipLibCheck", "quickstart.mjs"], cwd=project)
     program = [programs / "baokit-devserver", "node", "quickstart.mjs"]
     part.check("examples/quickstart.mjs", program, cwd=project, expect=says("rotated: version 1 -> 2"))
+
+
+def _link_packages(project):
+    for scope in ("@types", "@opentelemetry"):
+        (project / "node_modules" / scope).symlink_to(FACE / "node_modules" / scope)
+
+
+def _test_files(part, project, environment):
+    for file in sorted(project.glob("*.test.mjs")):
+        # One process, since the test of memory asks for the collector of its own.
+        test = ["node", "--expose-gc", "--test-reporter=tap", file.name]
+        part.tap(f"node --test, {file.name}", test, cwd=project, env=environment, timeout=TEST_LIMIT)
 
 
 def _size(part, package):

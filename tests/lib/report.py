@@ -1,11 +1,13 @@
 """Counts what passed and failed in each part, and prints the summary."""
 
 import re
+import shlex
 import sys
 import time
 from collections import defaultdict
 from functools import partialmethod
 
+import selection
 from children import CannotRun, run, used
 
 LIBTEST = re.compile(r"^test result: \w+\. (\d+) passed; (\d+) failed; (\d+) ignored", re.MULTILINE)
@@ -17,6 +19,7 @@ SUREFIRE_FAILED = re.compile(r"^\[ERROR\] (.+) -- Time elapsed: .* <<< (?:FAILUR
 # The last line of pytest -q, and the lines of what failed.
 PYTEST = re.compile(r"^(?=.* in [\d.]+s)(.*\d (?:passed|failed|skipped|error).*)$", re.MULTILINE)
 PYTEST_FAILED = re.compile(r"^(?:FAILED|ERROR) (\S+)", re.MULTILINE)
+PYTEST_SELECTED_NONE = 5
 TAP = re.compile(r"^# (pass|fail|cancelled|skipped) (\d+)$", re.MULTILINE)
 TAP_FAILED = re.compile(r"^not ok \d+ - (.+)$", re.MULTILINE)
 COLOUR = re.compile(r"\x1b\[[0-9;]*m")
@@ -71,6 +74,8 @@ class Part:
 
     # The names of those that this run has done: what they have built is fresh.
     finished = set()
+    # What the names of tests must contain, from `-k`, and how many such tests have run.
+    pattern, matches = "", 0
 
     def __init__(self, name):
         self.name, self.passed, self.failed, self.skipped, self.seconds, self.busy = name, 0, 0, 0, 0.0, 0.0
@@ -100,11 +105,18 @@ class Part:
             print(paint(f"ok: {title}", 32), flush=True)
         return not wrong
 
-    def _harness(self, title, command, read, *, timeout=LIMIT, may_be_empty=False, **options):
+    def _harness(self, title, command, read, select, *, timeout=LIMIT, may_be_empty=False, **options):
         """A test harness, each of whose tests counts. `read` finds in its output how many passed, failed and were skipped,
         and the names of those that failed. At least one must pass, unless `may_be_empty`."""
+        if self.pattern and not (command := select([str(word) for word in command], self.pattern, options)):
+            return
         status, text = run(command, timeout=timeout, **options)
         passed, failed, skipped, names = read(COLOUR.sub("", text))
+        if self.pattern:
+            Part.matches += passed + failed
+            # Node reports the other tests as skipped, and pytest fails if it selects none.
+            skipped, may_be_empty = 0 if read is _tap else skipped, True
+            status = 0 if read is _pytest and status == PYTEST_SELECTED_NONE else status
         self.passed, self.skipped = self.passed + passed, self.skipped + skipped
         if failed:
             self.failed += failed
@@ -116,10 +128,10 @@ class Part:
             self.verdict(title, "no test ran")
 
     # Rust's, Maven's, Python's and Node's.
-    libtest = partialmethod(_harness, read=_libtest)
-    surefire = partialmethod(_harness, read=_surefire)
-    pytest = partialmethod(_harness, read=_pytest)
-    tap = partialmethod(_harness, read=_tap)
+    libtest = partialmethod(_harness, read=_libtest, select=selection.libtest)
+    surefire = partialmethod(_harness, read=_surefire, select=selection.surefire)
+    pytest = partialmethod(_harness, read=_pytest, select=selection.pytest)
+    tap = partialmethod(_harness, read=_tap, select=selection.tap)
 
     def run(self, body, needs=()):
         started, used.seconds = time.monotonic(), 0.0
@@ -133,7 +145,7 @@ class Part:
         except CannotRun as error:
             self.verdict(self.name, str(error))
         self.seconds, self.busy = time.monotonic() - started, used.seconds
-        if self.passed + self.failed + self.skipped == 0:
+        if self.passed + self.failed + self.skipped == 0 and not self.pattern:
             self.verdict(self.name, "no test ran")
         self.finished.add(self.name)
         print(f"{self.name}: {self.seconds:.0f} s", flush=True)
@@ -153,7 +165,7 @@ def summary(parts):
         for reason in part.reasons:
             print(f"  {part.name}: {reason.splitlines()[0]}")
         if part.failed:
-            print(f"  run it again: tests/run {part.name}")
+            print(f"  run it again: tests/run {part.name}" + (f" -k {shlex.quote(part.pattern)}" if part.pattern else ""))
     total = Part("all")
     for part in parts:
         total.passed, total.failed, total.skipped = (

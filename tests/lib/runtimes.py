@@ -35,8 +35,9 @@ def runtimes(part: Part, tarball: Path, environment: dict[str, str], *, every: b
         # The wasm file isn't JavaScript, so it needs no CommonJS entry point.
         "attw": ["@arethetypeswrong/cli/dist/index.js", tarball, "--exclude-entrypoints", "baokit.wasm", "--format", "ascii"],
     }
-    for name, (script, *words) in checks.items():
-        part.check(name, ["node", packages / script, *words])
+    if not part.pattern:
+        for name, (script, *words) in checks.items():
+            part.check(name, ["node", packages / script, *words])
     with tempfile.TemporaryDirectory(dir=packages.parent) as folder:
         project = Path(folder)
         shutil.copytree(TESTS, project, dirs_exist_ok=True, ignore=shutil.ignore_patterns("runtimes"))

@@ -98,11 +98,16 @@ def new_report(name: str) -> Path:
 def flow_server(part: Part, binding: str, sizes: str = "large") -> Iterator[str]:
     """Yields the URL of a server for the shared vectors, and afterwards checks that all of them have run and passed.
 
+    With `-k`, there is no such check.
     `sizes` selects the flows with large counts: `none`, `large` or `limit`.
     """
     report = new_report(binding)
     with listening([built.program("flow-server"), "--face", binding, "--report", report], {"VECTORS_SIZES": sizes}) as url:
         yield url
+    if part.pattern:
+        # The suite `vectors` must not take a partial report for a whole one.
+        report.unlink(missing_ok=True)
+        return
     kinds = json.loads(report.read_text())["kinds"].values() if report.exists() else []
     passed, cases = (sum(kind[count] for kind in kinds) for count in ("passed", "cases"))
     part.verdict(f"{binding}: {passed} of {cases} vectors pass", (not cases or passed != cases) and "all must run and pass")

@@ -264,6 +264,13 @@ RELEASE = {
 # nightly.yml names this one itself. It is in no group, because its result changes without a commit.
 ADVISORIES = {"advisories": Suite(part_rust.advisories, "", "", "")}
 SUITES = USUAL | MORE | NIGHTLY | RELEASE | ADVISORIES
+# The suites that `-k` works with. Their tests are independent, and run in libtest, pytest, Node, Surefire or XCTest.
+FILTERABLE = {
+    "core", "rust", "flow", "cli", "chaos", "ha-cluster", "openbao", "identity", "postgres", "cli-tools", "service", "vault",
+    "docs", "uniffi", "python", "swift", "wasm", "tenants", "edge", "released", "spring", "django", "rotation", "others",
+    "keycloak", "hydra", "opa", "vault-aws", "vault-failover", "browser", "rotation-mixed", "api-mixed", "rotation-histories",
+    "pythons", "runtimes", "edge-long", "kotlin-1.9", "robolectric", "cli-large",
+}
 GROUPS = {
     "quick": {name: SUITES[name] for name in ("format", "lint", "lint-python", "core", "rust", "docs")},
     "usual": USUAL,

@@ -1,17 +1,20 @@
-"""Tests the runner: time limits, the display, the strictness of clippy, the table of suites, and `tests/run changed`."""
+"""Tests the runner: time limits, the display, the strictness of clippy, `-k`, the table of suites, and `tests/run changed`."""
 
 import io
 import os
+import re
+import sys
 import unittest
 from unittest import mock
 
 import display
 import needs
 import rust_version
+import selection
 from changed import affected
 from children import ROOT, run
 from report import Part
-from suites import MORE, NIGHTLY, SUITES, USUAL
+from suites import FILTERABLE, MORE, NIGHTLY, SUITES, USUAL
 
 
 class TimeLimit(unittest.TestCase):
@@ -42,6 +45,32 @@ class Clippy(unittest.TestCase):
             installed = mock.patch("rust_version.run", return_value=(0, f"rustc {version} (hash date)"))
             with mock.patch.dict(os.environ, CI=ci), installed:
                 self.assertEqual(rust_version.is_strict.__wrapped__(), expected, (ci, version))
+
+
+class Filter(unittest.TestCase):
+    def test_libtest_gets_the_listed_tests_that_match(self) -> None:
+        with mock.patch("selection.output", return_value="a::reads: test\na::writes: test\n\n2 tests, 0 benchmarks\n"):
+            self.assertEqual(selection.libtest(["t", "a::"], "read", {}), ["t", "a::", "--exact", "a::reads"])
+            self.assertIsNone(selection.libtest(["t"], "test", {}))
+
+    def test_pytest_gets_no_operator(self) -> None:
+        self.assertEqual(selection.pytest(["pytest"], "not (dev server)", {}), ["pytest", "-k", "dev and server"])
+
+    def test_node_must_match_the_suites_pattern_too(self) -> None:
+        node, option, file = selection.tap(["node", "--test-name-pattern=^Deno|Bun$", "a.mjs"], "read()", {})
+        pattern = re.compile(option.removeprefix(selection.NODE_OPTION))
+        names = ["Deno, read()", "Deno, read", "Node, read()", "read() in Bun"]
+        self.assertEqual((node, file, [*filter(pattern.search, names)]), ("node", "a.mjs", [names[0], names[3]]))
+
+    def test_surefire_keeps_the_suites_classes(self) -> None:
+        cases = {"*Test,!LoadTest": "!LoadTest,*Test#*Ok*,*Ok*", "OkTest,ATest": "OkTest#*Ok*,OkTest,ATest#*Ok*"}
+        for own, expected in cases.items():
+            self.assertIn(f"-Dtest={expected}", selection.surefire(["mvn", f"-Dtest={own}"], "Ok", {}))
+
+    def test_suite_that_cannot_filter_says_so(self) -> None:
+        self.assertLessEqual(FILTERABLE, SUITES.keys())
+        status, text = run([sys.executable, "tests/run", "format", "-k", "a"], timeout=60, quiet=True)
+        self.assertEqual((status, "format can't filter" in text), (2, True), text)
 
 
 class Table(unittest.TestCase):
