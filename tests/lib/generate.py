@@ -2,6 +2,8 @@
 """Runs all generators of checked-in files. `--check` changes nothing, and fails if a file is stale."""
 
 import argparse
+import inspect
+import os
 import sys
 from functools import partial
 
@@ -43,7 +45,8 @@ def _list_of_suites() -> str:
     for group in ("usual", "more", "nightly", "release"):
         text += f"\n## `tests/run {group}`\n\n| suite | content | needs |\n|---|---|---|\n"
         for name, suite in GROUPS[group].items():
-            text += f"| `{name}` | {suite.description} | {', '.join(suite.needs.split())} |\n"
+            code = os.path.relpath(inspect.getfile(suite.body), LIST.parent)
+            text += f"| [`{name}`]({code}) | {suite.description} | {', '.join(suite.needs.split())} |\n"
     return text
 
 
