@@ -72,8 +72,9 @@ def _xctest(part: Part, binaries: Path, folder: Path, real_url: str) -> None:
     swift.build(project, "--build-tests")
     test = swift.command(swift.SCRATCH / "debug" / "BaokitTestsPackageTests.xctest")
     if part.pattern:
-        # XCTest takes only full names, such as `Module.Class/testName`.
-        names = [name for name in re.findall(r"^\S+/\S+$", output([*test, "--list-tests"]), re.MULTILINE) if part.pattern in name]
+        # XCTest takes only full names, such as `Module.Class/testName`, but prints `Class.testName`.
+        listed = re.findall(r"^\S+/\S+$", output([*test, "--list-tests"]), re.MULTILINE)
+        names = [name for name in listed if part.pattern in name or part.pattern in name.replace("/", ".")]
         if not names:
             return
         test.append(",".join(names))

@@ -17,7 +17,8 @@ MAVEN_OPTION = "-Dtest="
 
 def libtest(command: Command, name: str, options: Options) -> Command | None:
     if command[0] == "cargo":
-        return [*command, "--", name]
+        # rustdoc splits its arguments at spaces, and would run the tests that match any word.
+        return [*command, "--", name] if len(name.split()) == 1 else None
     # A second filter would add tests instead of removing some, so list them first.
     listed = re.findall(r"^(.+): test$", output([*command, "--list"], **options), re.MULTILINE)
     names = [test for test in listed if name in test]
@@ -26,8 +27,12 @@ def libtest(command: Command, name: str, options: Options) -> Command | None:
 
 def pytest(command: Command, name: str, _: Options) -> Command | None:
     """pytest's expressions have no quotes, so each word of `name` must occur, in any case."""
-    words = [word for word in re.findall(r"[\w.:\[\]/+-]+", name) if word not in ("and", "or", "not")]
-    return [*command, "-k", " and ".join(words)] if words else None
+    # pytest prints `tests/test_file.py::test_name`, but matches the file's name and the test's separately.
+    words = re.findall(r"[\w.:\[\]/+-]+", re.sub(r"^\S*/(?=\w+\.py)", "", name).replace("::", " "))
+    # `name` isn't an expression. Without its operator, `not slow` would run the opposite of what was meant.
+    if not words or {"and", "or", "not"}.intersection(words):
+        return None
+    return [*command, "-k", " and ".join(words)]
 
 
 def tap(command: Command, name: str, _: Options) -> Command:
@@ -40,7 +45,9 @@ def tap(command: Command, name: str, _: Options) -> Command:
 
 def surefire(command: Command, name: str, _: Options) -> Command:
     """Selects the classes and the methods that contain `name`."""
-    own = next((word.removeprefix(MAVEN_OPTION) for word in command if word.startswith(MAVEN_OPTION)), "*Test").split(",")
+    own = next((word.removeprefix(MAVEN_OPTION) for word in command if word.startswith(MAVEN_OPTION)), "*Test*").split(",")
+    # Surefire prints a failed test as `ClassTest.method`.
+    name = re.sub(r"^[\w.]*Test[\w$]*[.#](?=.)", "", name)
     # Surefire's own syntax has no escapes, but `?` matches any character.
     contains = f"*{re.sub(r'[,#+!%*]', '?', name)}*"
     patterns = [pattern for pattern in own if pattern.startswith("!")]

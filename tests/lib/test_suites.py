@@ -54,7 +54,16 @@ class Filter(unittest.TestCase):
             self.assertIsNone(selection.libtest(["t"], "test", {}))
 
     def test_pytest_gets_no_operator(self) -> None:
-        self.assertEqual(selection.pytest(["pytest"], "not (dev server)", {}), ["pytest", "-k", "dev and server"])
+        self.assertEqual(selection.pytest(["pytest"], "(dev server)", {}), ["pytest", "-k", "dev and server"])
+        self.assertIsNone(selection.pytest(["pytest"], "not slow", {}))
+
+    def test_printed_names_select_their_test(self) -> None:
+        self.assertEqual(selection.pytest([], "tests/test_a.py::test_b", {}), ["-k", "test_a.py and test_b"])
+        self.assertEqual(selection.surefire([], "ReadTest.works", {}), selection.surefire([], "works", {}))
+
+    def test_doc_tests_take_one_word(self) -> None:
+        self.assertEqual(selection.libtest(["cargo"], "Client::read", {}), ["cargo", "--", "Client::read"])
+        self.assertIsNone(selection.libtest(["cargo"], "lib.rs - read (line 12)", {}))
 
     def test_node_must_match_the_suites_pattern_too(self) -> None:
         node, option, file = selection.tap(["node", "--test-name-pattern=^Deno|Bun$", "a.mjs"], "read()", {})
