@@ -411,7 +411,7 @@ fn unexpected_json_error(spec: &RequestSpec, response: &Response) -> Error {
     malformed_response_error(spec, reason)
 }
 
-fn invalid_json_error(spec: &RequestSpec, response: &Response, JsonError { what, at }: JsonError) -> Error {
+fn invalid_json_error(spec: &RequestSpec, response: &Response, JsonError { what, at, .. }: JsonError) -> Error {
     let status = response.status();
     let size = response.body().len();
     malformed_response_error(spec, format!("the response ({status}) {what}, at byte {at} of {size}"))

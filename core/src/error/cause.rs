@@ -18,12 +18,16 @@ pub enum Cause {
     RulePrefix,
     /// The secret's path starts with `data/` or `metadata/`, as it does in OpenBao's API.
     CopiedApiPath,
+    /// A policy denies a path with KVv2's `data/` or `metadata/`, which its rules must contain too.
+    DeniedInKv2,
     /// The secret is missing from a mount that is known to be KVv1.
     MissingInKv1,
     /// The namespace doesn't exist.
     UnknownNamespace,
     /// The server rejected the token.
     TokenRejected,
+    /// The server rejected a role ID or its secret ID, and doesn't say which.
+    WrongAppRole,
     /// The server denied a login without giving a reason.
     BareLoginDenial,
     /// The token function failed, or returned a token that the server has rejected.
@@ -72,6 +76,12 @@ pub(super) fn default_advice(code: Code, cause: Option<Cause>, is_for_vault: boo
             "if you copied data/ or metadata/ from an API path, leave it out; otherwise grant the capability"
         }
         (_, Some(Cause::CopiedApiPath)) => "leave it out",
+        (_, Some(Cause::DeniedInKv2)) => {
+            "check the path, or grant the capability in a policy, whose path must include data/ or metadata/"
+        }
+        (_, Some(Cause::WrongAppRole)) => {
+            "the secret ID may be expired or used up; also check the role ID, which isn't the role's name"
+        }
         (_, Some(Cause::MissingInKv1)) => "check the path; for a folder use list",
         (_, Some(Cause::UnknownNamespace)) => "correct the client's namespace, or unset it",
         (_, Some(Cause::TokenRejected)) => "get a new one",

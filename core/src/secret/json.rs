@@ -18,6 +18,8 @@ pub(crate) struct JsonError {
     pub what: &'static str,
     /// The column of the error, which is its byte position if the JSON is on one line.
     pub at: usize,
+    /// The line of the error, unless it is the first or unknown.
+    pub line: Option<usize>,
 }
 
 /// The conversion drops serde's message, which may quote the value.
@@ -30,14 +32,14 @@ impl From<serde_json::Error> for JsonError {
             Category::Syntax if error.to_string().starts_with("recursion limit") => "has too deeply nested JSON",
             Category::Syntax | Category::Io => "isn't JSON",
         };
-        Self { what, at: error.column() }
+        Self { what, at: error.column(), line: Some(error.line()).filter(|line| *line > 1) }
     }
 }
 
 impl From<Utf8Error> for JsonError {
     fn from(error: Utf8Error) -> Self {
         let what = if error.error_len().is_some() { "isn't JSON" } else { "has truncated JSON" };
-        Self { what, at: error.valid_up_to() + 1 }
+        Self { what, at: error.valid_up_to() + 1, line: None }
     }
 }
 
@@ -52,7 +54,10 @@ pub(crate) fn parse_json<T: DeserializeOwned>(json: &[u8]) -> Result<T, JsonErro
 /// # Errors
 /// [`Code::InvalidValue`] if it is invalid or nested deeper than 127 levels. The error doesn't quote the input.
 pub fn from_json(json: &[u8]) -> Result<SecretValue> {
-    parse_json(json).map_err(|error| Error::new(Code::InvalidValue).because(format!("the value {}", error.what)))
+    parse_json(json).map_err(|JsonError { what, line, .. }| {
+        let position = line.map(|line| format!(" at line {line}")).unwrap_or_default();
+        Error::new(Code::InvalidValue).because(format!("the value {what}{position}"))
+    })
 }
 
 /// Serialises `value` into a request body.

@@ -42,7 +42,7 @@ fn own_advice(error: &baokit::Error) -> Option<Vec<String>> {
             let copied = "if you copied data/ or metadata/ from an API path, leave it out";
             return Some(vec![copied.to_owned(), "otherwise grant the capability in a policy".to_owned()]);
         }
-        (Code::PermissionDenied, None) if is_direct => {
+        (Code::PermissionDenied, None | Some(Cause::DeniedInKv2)) if is_direct => {
             return Some(vec![error.advice().to_owned(), "`baokit whoami` shows the token's policies".to_owned()]);
         }
         (Code::AuthenticationFailed, Some(Cause::TokenRejected | Cause::TokenFunction)) => replace_token(error),

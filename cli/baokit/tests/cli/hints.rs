@@ -66,6 +66,14 @@ fn missing_secret_and_denial_name_the_namespace() {
 }
 
 #[test]
+fn invalid_json_names_its_line() {
+    let fixture = Fixture::new();
+    fixture.file("db.json", "{\n  \"password\": \"hunter2\",\n}\n");
+    let outcome = fixture.run(&["write", "secret/db", "--file", "db.json"]);
+    assert!(!outcome.failure(2, "isn't JSON at line 3").contains("hunter2"));
+}
+
+#[test]
 fn version_may_be_in_the_uri() {
     let fixture = Fixture::new();
     fixture.put("app", json!({"key": "one"}));

@@ -42,6 +42,12 @@ const fn unknown_namespace() -> Phrase {
     phrase
 }
 
+const fn wrong_approle() -> Phrase {
+    let mut phrase = phrase("invalid role or secret ID", Code::AuthenticationFailed);
+    phrase.cause = Some(Cause::WrongAppRole);
+    phrase
+}
+
 const fn refused_renewal(text: &'static str, reason: &'static str) -> Phrase {
     phrase_with_reason(text, Code::RequestRejected, reason)
 }
@@ -157,7 +163,7 @@ pub(super) static PHRASES: &[Phrase] = &[
     phrase("unsupported hash algorithm", Code::RequestRejected),
     phrase("unsupported key type", Code::RequestRejected),
     phrase("failed to parse batch input", Code::RequestRejected),
-    phrase("invalid role or secret ID", Code::AuthenticationFailed),
+    wrong_approle(),
     phrase("invalid role ID", Code::AuthenticationFailed),
     phrase("invalid secret id", Code::AuthenticationFailed),
     phrase("missing secret_id", Code::AuthenticationFailed),

@@ -27,8 +27,11 @@ pub(super) fn missing_capability(spec: &RequestSpec) -> Error {
     if matches!(path, "auth/token/lookup-self" | "auth/token/renew-self") {
         return error.with_advice("use a token that has the default policy");
     }
-    let is_copied = REPEATED_ENDPOINTS.iter().any(|endpoints| path.contains(endpoints));
-    error.caused_by(is_copied.then_some(Cause::CopiedApiPath))
+    if REPEATED_ENDPOINTS.iter().any(|endpoints| path.contains(endpoints)) {
+        return error.caused_by(Cause::CopiedApiPath);
+    }
+    let is_in_kv2 = path.split('/').skip(1).any(|name| matches!(name, "data" | "metadata"));
+    error.caused_by(is_in_kv2.then_some(Cause::DeniedInKv2))
 }
 
 /// Returns the capability that the request needs. Only the server knows whether a write creates or updates.
