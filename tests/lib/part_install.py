@@ -25,6 +25,8 @@ def install(part: Part) -> None:
         env = {"CARGO_TARGET_DIR": str(clone / "target"), "MAVEN_OPTS": f"-Dmaven.repo.local={folder / 'm2'}"}
         for page, expected in PAGES.items():
             _follow(part, clone, page, expected, env)
+        python = clone / "target" / "venv" / "bin" / "python"
+        part.check("the deepest value on the smallest stack", [python, "python/tests/small_stack.py"], cwd=clone)
         url, version = ROOT.as_uri(), repository.version()
         quickstarts.python(part, f"git+{url}#subdirectory=python", version, env)
         for option, source in {"--path": ["cli/baokit"], "--git": [url, "baokit-cli"]}.items():
