@@ -174,7 +174,7 @@ fn not_configured(provider: Provider, lacks_address: bool) -> Error {
              set VAULT_TOKEN"
         }
         (_, true) => "no server is configured: set BAO_ADDR and run `baokit login`, or add --dev",
-        (_, false) => "there is no credential: run `baokit login`, or set BAO_TOKEN",
+        (_, false) => "there is no credential: run `baokit login`, or set OPENBAO_TOKEN",
     })
 }
 
