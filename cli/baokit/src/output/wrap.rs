@@ -83,8 +83,8 @@ mod tests {
     #[test]
     fn commands_stay_on_one_line() {
         assert_eq!(to_width("run `baokit list secret/` now", 12, 0, 0), "run\n`baokit list secret/`\nnow");
-        assert_eq!(to_width("then: bao write path a=1 b=2", 12, 0, 0), "then:\nbao write path a=1 b=2");
-        for line in ["  bao write path a=1 b=2", "NAME=value   # a long comment"] {
+        assert_eq!(to_width("then: bao operator raft list-peers", 12, 0, 0), "then:\nbao operator raft list-peers");
+        for line in ["  bao operator raft list-peers", "NAME=value   # a long comment"] {
             assert_eq!(to_width(line, 12, 0, 0), line);
         }
     }

@@ -198,7 +198,7 @@ class BadInputTest {
         )
         assertEquals(classes.keys, codes().map { it.family }.toSet())
         val row = codes().single { it.code == "TENANT_MOUNT_MISMATCH" }
-        Client(url = NOBODY, token = "t").use { client ->
+        Client(url = NOBODY, token = "t", allowedMounts = listOf("secret")).use { client ->
             val error = assertThrows(BaokitException::class.java) { runBlocking { client.read("openbao+kv2://x/y") } }
             assertInstanceOf(classes.getValue(row.family).java, error)
             assertEquals(row.httpStatus.toInt() to row.advice, error.httpStatus to error.advice)
