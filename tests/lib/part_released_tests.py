@@ -25,6 +25,7 @@ JAVASCRIPT_EXCEPTIONS = {
     "the exception of a joined token function is the cause": STARTS_OVER,
     "the exception of a joined login function is the cause": STARTS_OVER,
     "the exception of a joined jwt function is the cause": STARTS_OVER,
+    "messages spell options in camelCase, and leave paths and keys unchanged": "it expects advice that has been reworded",
     "the README has six JavaScript examples": "it has gained one",
 }
 
