@@ -166,6 +166,8 @@ def summary(parts):
             print(f"  {part.name}: {reason.splitlines()[0]}")
         if part.failed:
             print(f"  run it again: tests/run {part.name}" + (f" -k {shlex.quote(part.pattern)}" if part.pattern else ""))
+    if Part.pattern:
+        print(f"tests that matched -k: {Part.matches}; the counts also include build steps")
     total = Part("all")
     for part in parts:
         total.passed, total.failed, total.skipped = (

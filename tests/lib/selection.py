@@ -4,6 +4,7 @@ Each function keeps the command's own filters, and returns `None` if it can tell
 """
 
 import re
+from fnmatch import fnmatchcase
 from typing import Any
 
 from children import output
@@ -13,6 +14,7 @@ Command = list[str]
 Options = dict[str, Any]
 NODE_OPTION = "--test-name-pattern="
 MAVEN_OPTION = "-Dtest="
+PYTEST_OPERATORS = {"and", "or", "not"}
 
 
 def libtest(command: Command, name: str, options: Options) -> Command | None:
@@ -30,9 +32,9 @@ def pytest(command: Command, name: str, _: Options) -> Command | None:
     # pytest prints `tests/test_file.py::test_name`, but matches the file's name and the test's separately.
     words = re.findall(r"[\w.:\[\]/+-]+", re.sub(r"^\S*/(?=\w+\.py)", "", name).replace("::", " "))
     # `name` isn't an expression. Without its operator, `not slow` would run the opposite of what was meant.
-    if not words or {"and", "or", "not"}.intersection(words):
+    if not words or PYTEST_OPERATORS.intersection(name.partition("[")[0].split()):
         return None
-    return [*command, "-k", " and ".join(words)]
+    return [*command, "-k", " and ".join(word for word in words if word not in PYTEST_OPERATORS)]
 
 
 def tap(command: Command, name: str, _: Options) -> Command:
@@ -43,17 +45,27 @@ def tap(command: Command, name: str, _: Options) -> Command:
     return [node, f"{NODE_OPTION}^{pattern}", *arguments]
 
 
-def surefire(command: Command, name: str, _: Options) -> Command:
-    """Selects the classes and the methods that contain `name`."""
+def surefire(command: Command, name: str, _: Options) -> Command | None:
+    """Selects the classes and the methods that contain `name`, or for `ClassTest.method` the methods of that class."""
     own = next((word.removeprefix(MAVEN_OPTION) for word in command if word.startswith(MAVEN_OPTION)), "*Test*").split(",")
-    # Surefire prints a failed test as `ClassTest.method`.
-    name = re.sub(r"^[\w.]*Test[\w$]*[.#](?=.)", "", name)
-    # Surefire's own syntax has no escapes, but `?` matches any character.
-    contains = f"*{re.sub(r'[,#+!%*]', '?', name)}*"
-    patterns = [pattern for pattern in own if pattern.startswith("!")]
-    for classes in (pattern for pattern in own if not pattern.startswith("!")):
-        patterns.append(f"{classes}#{contains}")
-        if "*" in classes or name in classes:
-            patterns.append(contains if "*" in classes else classes)
+    excluded = [pattern for pattern in own if pattern.startswith("!")]
+    included = [pattern for pattern in own if not pattern.startswith("!")]
+    patterns = []
+    if qualified := re.fullmatch(r"(?:\w+\.)*(\w*Test[\w$]*)[.#](.+)", name):
+        test_class, method = qualified.groups()
+        if any(fnmatchcase(test_class, classes) for classes in included):
+            patterns.append(f"{test_class}#{_containing(method)}")
+    elif re.search(r"\w", name):
+        for classes in included:
+            patterns.append(f"{classes}#{_containing(name)}")
+            if "*" in classes or name in classes:
+                patterns.append(_containing(name) if "*" in classes else classes)
+    if not patterns:
+        return None
     others = [word for word in command if not word.startswith(MAVEN_OPTION)]
-    return [*others, MAVEN_OPTION + ",".join(patterns), "-Dsurefire.failIfNoSpecifiedTests=false"]
+    return [*others, MAVEN_OPTION + ",".join(excluded + patterns), "-Dsurefire.failIfNoSpecifiedTests=false"]
+
+
+def _containing(text: str) -> str:
+    # Surefire's syntax has no escapes, but `?` matches any character.
+    return f"*{re.sub(r'[,#+!%*]', '?', text)}*"

@@ -59,7 +59,9 @@ class Filter(unittest.TestCase):
 
     def test_printed_names_select_their_test(self) -> None:
         self.assertEqual(selection.pytest([], "tests/test_a.py::test_b", {}), ["-k", "test_a.py and test_b"])
-        self.assertEqual(selection.surefire([], "ReadTest.works", {}), selection.surefire([], "works", {}))
+        self.assertEqual(selection.pytest([], "test_b[bytes, not str]", {}), ["-k", "test_b[bytes and str]"])
+        self.assertIn("-Dtest=ReadTest#*works*", selection.surefire([], "org.baokit.ReadTest.works", {}))
+        self.assertIsNone(selection.surefire(["-Dtest=OtherTest"], "ReadTest.works", {}))
 
     def test_doc_tests_take_one_word(self) -> None:
         self.assertEqual(selection.libtest(["cargo"], "Client::read", {}), ["cargo", "--", "Client::read"])
