@@ -57,8 +57,11 @@ function guard(secret, keys) {
     if (!(key in secret) && key !== "then") Object.defineProperty(secret, key, { get });
   }
   const expose = secret.expose.bind(secret);
+  // Node's `Headers` also copies properties that aren't enumerable, and rejects source code with line breaks as a value.
+  // A bound function's source is one line.
+  const value = refuse("expose() returns the whole secret: select a key, as in expose().password").bind(null);
   // A `Symbol.toPrimitive` would make the object unfit for `write`.
-  const refusal = { value: refuse("expose() returns the whole secret: select a key, as in expose().password"), writable: true };
+  const refusal = { value, writable: true };
   const exposeGuarded = () => {
     const content = expose();
     return Object.hasOwn(content, "toString") ? content : Object.defineProperty(content, "toString", refusal);
