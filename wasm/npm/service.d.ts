@@ -41,7 +41,9 @@ export interface AuditEvent {
 export interface ServiceOptions extends LoginFunctions {
   /**
    * Called with each audit event. By default, events are written to `console.log` as lines of JSON. The request waits
-   * for this function to return, but doesn't await a promise that it returns.
+   * for this function to return, but doesn't await a promise that it returns: `fetch` passes that to its context's
+   * `waitUntil`. An exception or a rejection counts in `audit_sink_failed_total`. With `AUDIT_REQUIRED`, requests then
+   * fail until a later call succeeds, and `/readyz` calls this function with the failed event again.
    */
   audit?: ((event: AuditEvent) => void) | undefined;
   /** Returns the OpenBao token, like the `token` option of a `Client`. */
@@ -65,6 +67,7 @@ export class SecretsApi {
   /**
    * Reads a secret on behalf of the request's sender, with the same checks as the built-in endpoints. Use it in your
    * own endpoints. If access is denied, rejects with a `BaokitError` whose `httpStatus` is the status to respond with.
+   * It has no context, so on Workers an async `audit` function must call `waitUntil` itself.
    */
   read(uri: string | SecretUri, request: Request, env?: Environment): Promise<SecretValue>;
 }

@@ -2,7 +2,6 @@
 
 import { call, operate } from "./boundary.js";
 import { BaokitError } from "./error.js";
-import { warn } from "./host.js";
 import { fromFunction } from "./login.js";
 import { SETTING, SecretValue, address, object, wrong } from "./shapes.js";
 import { Tenants } from "./tenants.js";
@@ -13,7 +12,8 @@ import { bodyLimits } from "./wasm/service.js";
 export { BaokitError, SecretValue };
 
 /** @import { SecretUri, SecretValue as Value } from "./index.js" */
-/** @import { AuditEvent, ServiceOptions } from "./service.js" */
+/** @import { AuditLog, Pending } from "./audit-log.js" */
+/** @import { ServiceOptions } from "./service.js" */
 /** @import { Service } from "./wasm/service.js" */
 
 /** The Secrets API, configured from the environment that it is served in. */
@@ -28,15 +28,11 @@ export class SecretsApi {
     }
     const [unknown] = Object.keys(others);
     if (unknown) wrong(unknown, "omitted: there is no such option", SETTING);
-    /** @param {string} event */
-    const record = (event) => {
-      if (!audit) return console.log(event);
-      Promise.resolve(audit(JSON.parse(event))).catch((error) => warn(`an audit event was lost: ${error}`));
-    };
     this.#tenants = new Tenants({
       sender: selectTransport(fetch, transport),
       supplier: fromFunction({ token, login, jwt, awsCredentials }),
-      platform: { record, respond: toResponse, stream, verifier },
+      platform: { respond: toResponse, stream, verifier },
+      audit,
     });
   }
 
@@ -45,11 +41,15 @@ export class SecretsApi {
    * @param {Request} request @param {any} [given] @param {{ waitUntil?(work: Promise<unknown>): void }} [context]
    */
   fetch = async (request, given, context) => {
-    /** @type {(service: Service, peer?: string) => Promise<Response>} */
-    const handle = (service, peer) => operate(() => this.#handle(request, service, peer));
+    /** @type {Pending} */
+    const pending = [];
+    /** @type {(service: Service, peer: string | undefined, auditLog: AuditLog) => Promise<Response>} */
+    const handle = (service, peer, auditLog) => operate(() => this.#handle(request, service, peer, auditLog, pending));
     const response = call(() => this.#tenants.use(request, given, handle));
     // Keep the request alive: Workers cancel it when the client disconnects, which could leave a write half done.
-    context?.waitUntil?.(response);
+    // They also cancel it after the response, which would lose the events of an async audit function.
+    const audited = () => Promise.allSettled(pending);
+    context?.waitUntil?.(response.then(audited, audited));
     return response;
   };
 
@@ -63,8 +63,8 @@ export class SecretsApi {
     return operate(() => this.#tenants.use(request, given, read));
   }
 
-  /** @param {Request} request @param {Service} service @param {string} [peer] */
-  async #handle(request, service, peer) {
+  /** @param {Request} request @param {Service} service @param {string | undefined} peer @param {AuditLog} auditLog @param {Pending} pending */
+  async #handle(request, service, peer, auditLog, pending) {
     const { method, headers } = request;
     const { pathname, search } = new URL(request.url);
     const [longest, small, memory, timeout] = bodyLimits();
@@ -72,7 +72,8 @@ export class SecretsApi {
     try {
       const body = await upload.receive(request);
       if (typeof body === "string") return service.reject(body, headers.get("origin") ?? undefined);
-      const response = await service.handle(method, pathname, search.slice(1), [...headers], body, peer);
+      if (pathname === "/readyz" && service.requiresAudit()) await auditLog.retry(pending);
+      const response = await service.handle(method, pathname, search.slice(1), [...headers], body, peer, pending);
       return method === "HEAD" ? new Response(null, response) : response;
     } finally {
       upload.release();

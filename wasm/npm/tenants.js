@@ -4,15 +4,18 @@
 // create one for each request. The records of used proofs and tokens belong to the module. So changing a setting,
 // dropping a service or creating another `SecretsApi` allows no replay.
 
+import { AuditLog } from "./audit-log.js";
 import { release } from "./boundary.js";
 import { monotonic } from "./clock.js";
 import { lookup, ownEnvironment, processEnvironment, variableNames } from "./environment.js";
+import { warn } from "./host.js";
 import { joinable } from "./joinable.js";
 import { AWS_VARIABLES, copyAwsVariables, fromAwsVariables } from "./login.js";
 import { SETTING, object } from "./shapes.js";
 import { ReplayRecords, Service, digest, requireChecks, settingNames } from "./wasm/service.js";
 
 /** @import { Lookup, Supplier } from "./login.js" */
+/** @import { ServiceOptions } from "./service.js" */
 /** @typedef {Record<string, unknown>} Variables */
 /** @typedef {{ address?: string, hostname?: string, remoteAddress?: string }} Connection */
 
@@ -46,16 +49,17 @@ export class Tenants {
   #nameCounts = new Set();
   /** The service for requests without settings. It is never dropped. @type {{ env: Variables, entry: Entry } | undefined} */
   #default;
+  #hasWarnedAboutAudit = false;
 
-  /** @param {{ sender: unknown, supplier: Supplier | undefined, platform: object }} options */
+  /** @param {{ sender: unknown, supplier: Supplier | undefined, platform: object, audit: ServiceOptions["audit"] }} options */
   constructor(options) {
     this.#options = options;
   }
 
   /**
-   * Passes the request's service to `work`, with the peer's address if it is known.
+   * Passes the request's service to `work`, with the peer's address if it is known, and the service's audit log.
    * @template T @param {Request} request @param {any} given Settings, a server's connection info, both, or nothing.
-   * @param {(service: Service, peer: string | undefined) => T | Promise<T>} work
+   * @param {(service: Service, peer: string | undefined, auditLog: AuditLog) => T | Promise<T>} work
    */
   use(request, given, work) {
     const connection = connectionOf(request, given);
@@ -63,7 +67,7 @@ export class Tenants {
     const entry = this.#select(given, Boolean(connection));
     this.#markUsed(entry);
     this.#dropUnused();
-    return entry.use((service) => work(service, peer));
+    return entry.use((service) => work(service, peer, entry.auditLog));
   }
 
   /** @param {any} given @param {boolean} isConnection */
@@ -113,7 +117,7 @@ export class Tenants {
 
   /** @param {Variables} env */
   #create(env) {
-    const { sender, supplier, platform } = this.#options;
+    const { sender, supplier, platform, audit } = this.#options;
     const { text } = lookup(env);
     /** @param {string} name */
     const track = (name) => {
@@ -124,19 +128,27 @@ export class Tenants {
     const aws = lookup({});
     // Tenants must not join each other's runs: the function may select a credential by its async context.
     const ownSupplier = supplier ? joinable(supplier) : fromAwsVariables(aws);
-    const service = new Service({ text: track }, variableNames(env), sender, ownSupplier, platform, replayRecords());
+    const auditLog = new AuditLog(audit);
+    const service = new Service({ text: track }, variableNames(env), sender, ownSupplier, platform, auditLog, replayRecords());
     try {
+      if (!audit && service.requiresAudit()) this.#warnAboutAudit();
       if (!supplier && service.usesSupplier()) {
         // The login happens later, when `env` may have another tenant's keys.
         aws.text = lookup(copyAwsVariables(env)).text;
         for (const name of AWS_VARIABLES) track(name);
       }
       this.#nameCounts.add(this.#names.size);
-      return this.#add(new Entry(this.#keyOf(env, this.#names.size), service, aws));
+      return this.#add(new Entry(this.#keyOf(env, this.#names.size), service, aws, auditLog));
     } catch (error) {
       close(service);
       throw error;
     }
+  }
+
+  #warnAboutAudit() {
+    if (this.#hasWarnedAboutAudit) return;
+    this.#hasWarnedAboutAudit = true;
+    warn("AUDIT_REQUIRED can't detect lost events, because console.log reports no errors: pass an audit function to new SecretsApi()");
   }
 
   /** @param {Entry} entry */
@@ -182,13 +194,17 @@ class Entry {
   /** One for `Tenants`, and one for each request in flight. */
   #references = 1;
 
-  /** @param {string} key @param {Service} service @param {Lookup} aws Where the service's logins find the AWS variables. */
-  constructor(key, service, aws) {
+  /**
+   * @param {string} key @param {Service} service @param {Lookup} aws Where the service's logins find the AWS variables.
+   * @param {AuditLog} auditLog
+   */
+  constructor(key, service, aws, auditLog) {
     this.#service = service;
     this.key = key;
     /** @type {string} */
     this.tenant = service.tenant();
     this.aws = aws;
+    this.auditLog = auditLog;
   }
 
   /** @template T @param {(service: Service) => T | Promise<T>} work */

@@ -21,7 +21,6 @@ export async function waitForServer(url, child) {
 /** Bundles for a recent compatibility date, which has Node's modules but no `require`. */
 const NODE_BUNDLE = {
   platform: "node",
-  external: ["cloudflare:*"],
   logLevel: "error",
   banner: {
     js: `function require(name) {
@@ -41,7 +40,7 @@ export async function serveWorker(entry, { hasNodeApis = false, durableObject, v
   const folder = mkdtempSync(join(tmpdir(), "baokit-workerd-"));
   await tools("esbuild").build({
     entryPoints: [entry], bundle: true, format: "esm", outdir: folder, conditions: ["workerd", "worker", "browser"],
-    loader: { ".wasm": "copy" }, assetNames: "[name]", ...(hasNodeApis && NODE_BUNDLE),
+    loader: { ".wasm": "copy" }, assetNames: "[name]", external: ["cloudflare:*"], ...(hasNodeApis && NODE_BUNDLE),
     // wasm-bindgen's glue repeats keys, which esbuild reports if the package is linked from outside node_modules.
     logOverride: { "duplicate-object-key": "silent" },
   });

@@ -2,6 +2,7 @@
 //!
 //! `npm/service.js` only converts between the platform's requests and responses and this module's.
 
+mod audit;
 mod events;
 mod settings;
 mod signatures;
@@ -12,7 +13,6 @@ use std::sync::Arc;
 use baokit_core::uri::{Engine, Provider};
 use baokit_core::{Client, Host, Settings};
 use baokit_service::api::{self, Body};
-use baokit_service::audit::{Event, Sink, SinkFailed};
 use baokit_service::policy::AnyStore;
 use baokit_service::settings::{Language, binary_only, inline_rules, misspelled};
 use baokit_service::{Code, Enforcer, Error, Operation, Outcome, SecretsApi};
@@ -22,6 +22,7 @@ use baokit_wasm_host::{
 use wasm_bindgen::prelude::*;
 use zeroize::Zeroizing;
 
+use crate::audit::{AuditLog, collect_promises};
 use crate::events::Events;
 use crate::signatures::WebCrypto;
 use crate::tenants::ReplayRecords;
@@ -41,9 +42,6 @@ extern "C" {
     /// Creates a function that returns `true` if the signature is valid.
     #[wasm_bindgen(method)]
     fn verifier(this: &Platform, key: &str, algorithm: &str, message: &[u8], signature: &[u8]) -> JsValue;
-    /// Records an audit event.
-    #[wasm_bindgen(method, catch)]
-    fn record(this: &Platform, event: &str) -> Result<(), JsValue>;
 }
 
 /// The Secrets API with the settings of one environment.
@@ -53,6 +51,7 @@ pub struct Service {
     client: Arc<Client<FetchHost>>,
     host: FetchHost,
     platform: Platform,
+    audit_log: AuditLog,
 }
 
 #[wasm_bindgen]
@@ -65,6 +64,7 @@ impl Service {
         transport: JsValue,
         supplier: &Supplier,
         platform: Platform,
+        audit_log: AuditLog,
         records: &ReplayRecords,
     ) -> Result<Service, JsValue> {
         binary_only(&names, &[], Language::JavaScript).iter().for_each(|warning| warn(warning));
@@ -94,12 +94,12 @@ impl Service {
             enforcer = enforcer.rules(&rules).map_err(js_error)?;
             enforcer.rule_warnings().iter().for_each(|warning| warn(warning));
         }
-        let enforcer = enforcer.sink(Log(platform.clone())).signatures(WebCrypto(platform.clone()));
+        let enforcer = enforcer.sink(audit_log.clone()).signatures(WebCrypto(platform.clone()));
         let api = SecretsApi::new(Arc::new(enforcer)).only_local_without_auth();
         if client.settings().keeps_token_alive() || (serves_leases(client.settings()) && host.wakes_across_tasks()) {
             baokit_wasm_host::keep_token_alive(client.clone())?;
         }
-        Ok(Self { api, client, host, platform })
+        Ok(Self { api, client, host, platform, audit_log })
     }
 
     /// Identifies whose secrets the service serves. Credentials and checks are not part of it.
@@ -118,6 +118,13 @@ impl Service {
         self.host.token_function().is_function()
     }
 
+    /// Returns the value of `AUDIT_REQUIRED`.
+    #[wasm_bindgen(js_name = requiresAudit)]
+    #[must_use]
+    pub fn requires_audit(&self) -> bool {
+        self.api.enforcer().settings().audit_required
+    }
+
     /// Wipes the token and stops renewing it, closes the connections, and ends event streams at their next keep-alive.
     /// The token isn't revoked, since that would revoke the callers' leases.
     pub fn close(&self) {
@@ -127,6 +134,8 @@ impl Service {
     }
 
     /// Handles a request. `path` and `query` are percent-encoded. `peer` is the remote address, if it is known.
+    /// The promises of the request's audit events are added to the array `pending`.
+    #[expect(clippy::too_many_arguments, reason = "JavaScript passes the parts of a request separately")]
     pub fn handle(
         &self,
         method: String,
@@ -135,7 +144,9 @@ impl Service {
         headers: Vec<Header>,
         body: Vec<u8>,
         peer: Option<String>,
+        pending: JsValue,
     ) -> Promise {
+        self.audit_log.count_failures(self.api.enforcer().audit().metrics());
         let (api, host, platform) = (self.api.clone(), self.host.clone(), self.platform.clone());
         let body = Zeroizing::new(body);
         let work = async move {
@@ -143,7 +154,8 @@ impl Service {
             let mut request = api::Request::new(&method, &path, &query);
             set_sender(&mut request, &headers, peer);
             request.body = body;
-            Ok(to_js_response(&platform, api.handle(request).await, host))
+            let response = collect_promises(pending, api.handle(request)).await;
+            Ok(to_js_response(&platform, response, host))
         };
         Ok(start(work, JsValue::UNDEFINED, self.host.token_function()))
     }
@@ -219,16 +231,6 @@ fn to_js_response(platform: &Platform, response: api::Response, host: FetchHost)
         Body::Bytes(body) => platform.respond(response.status, headers, &body),
         Body::Events(subscription) => platform.stream(response.status, headers, Events::new(host, subscription)),
         _ => platform.respond(response.status, headers, &[]),
-    }
-}
-
-/// Records audit events as JSON.
-struct Log(Platform);
-
-impl Sink for Log {
-    fn record(&self, event: &Event) -> Result<(), SinkFailed> {
-        let event = serde_json::to_string(event).map_err(|_| SinkFailed)?;
-        self.0.record(&event).map_err(|_| SinkFailed)
     }
 }
 
