@@ -53,6 +53,7 @@
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-web</artifactId></dependency>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-jdbc</artifactId></dependency>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-actuator</artifactId></dependency>
+    <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-validation</artifactId></dependency>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>${flyway.starter}</artifactId></dependency>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>${liquibase.module}</artifactId></dependency>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>${slice.module}</artifactId></dependency>

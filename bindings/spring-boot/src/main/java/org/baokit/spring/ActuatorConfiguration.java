@@ -18,10 +18,10 @@ final class ActuatorConfiguration {
     @Bean
     @Order(Ordered.HIGHEST_PRECEDENCE)
     SanitizingFunction baokitSanitizingFunction(ConfigurableEnvironment environment) {
-      HiddenValues hidden = new HiddenValues(environment);
+      HiddenValues hidden = new HiddenValues(environment.getPropertySources());
       return data ->
           data.getPropertySource() instanceof ImportedSecret
-                  || HiddenValues.isCredential(data.getKey())
+                  || HiddenValues.isHiddenSetting(data.getKey())
                   || hidden.areShownBy(String.valueOf(data.getValue()))
               ? data.withSanitizedValue()
               : data;

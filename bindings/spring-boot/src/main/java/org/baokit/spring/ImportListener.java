@@ -35,8 +35,9 @@ final class ImportListener implements ApplicationListener<SpringApplicationEvent
     } else if (importer == null || event.getSpringApplication() != application) {
       // A child application's events also reach its parent's listeners.
       return;
-    } else if (event instanceof ApplicationContextInitializedEvent) {
+    } else if (event instanceof ApplicationContextInitializedEvent initialized) {
       warnings.flush();
+      BindFailureHandler.register(initialized.getApplicationContext());
     } else if (event instanceof ApplicationStartedEvent started) {
       release(started.getApplicationContext());
     } else if (event instanceof ApplicationFailedEvent failed

@@ -7,8 +7,10 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.stream.StreamSupport;
 import org.springframework.core.env.ConfigurableEnvironment;
 import org.springframework.core.env.EnumerablePropertySource;
+import org.springframework.core.env.PropertySource;
 
 /** The keys of a secret, as properties. Nested objects and arrays are flattened as in YAML. */
 final class ImportedSecret extends EnumerablePropertySource<SecretLocation> {
@@ -30,7 +32,11 @@ final class ImportedSecret extends EnumerablePropertySource<SecretLocation> {
 
   /** Returns the importers of the application and of its parents. */
   static List<SecretImporter> importers(ConfigurableEnvironment environment) {
-    return environment.getPropertySources().stream()
+    return importers(environment.getPropertySources());
+  }
+
+  static List<SecretImporter> importers(Iterable<PropertySource<?>> sources) {
+    return StreamSupport.stream(sources.spliterator(), false)
         .filter(ImportedSecret.class::isInstance)
         .map(source -> ((ImportedSecret) source).importer)
         .distinct()

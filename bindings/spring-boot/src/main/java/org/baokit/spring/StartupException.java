@@ -7,8 +7,8 @@ import org.springframework.core.Ordered;
 import org.springframework.core.annotation.Order;
 
 /**
- * A failure that stops the application's start or a refresh, with advice. It never contains a
- * secret.
+ * A failure that stops the application's start, a refresh or a lazy bean, with advice. It never
+ * contains a secret.
  */
 final class StartupException extends RuntimeException {
   private static final long serialVersionUID = 1;
@@ -41,12 +41,16 @@ final class StartupException extends RuntimeException {
         "start the application again");
   }
 
+  FailureAnalysis analysis() {
+    return new FailureAnalysis("baokit: " + description, advice, this);
+  }
+
   /** Reports the failure without a stack trace. */
   @Order(Ordered.HIGHEST_PRECEDENCE)
   static final class Analyzer extends AbstractFailureAnalyzer<StartupException> {
     @Override
     protected FailureAnalysis analyze(Throwable root, StartupException failure) {
-      return new FailureAnalysis("baokit: " + failure.description, failure.advice, failure);
+      return failure.analysis();
     }
   }
 }

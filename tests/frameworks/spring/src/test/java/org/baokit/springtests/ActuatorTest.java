@@ -84,6 +84,23 @@ class ActuatorTest extends ApplicationFixture {
   }
 
   @Test
+  void envHidesTheGatewaysHeaders() throws Exception {
+    variables.put("GATEWAY_KEY", MARKER + "-injected");
+    variables.put("OPENBAO_HEADERS", "{\"X-Gateway\": \"" + MARKER + "-overridden\"}");
+    // The value is escaped here, as in SPRING_APPLICATION_JSON.
+    variables.put("COPY", "{\"headers\": \"{\\\"X-Id\\\": \\\"" + MARKER + "-literal\\\"}\"}");
+    serve(
+        ROOT
+            + """
+            baokit.headers={"X-Id": "%s-literal", "X-Gateway": "Bearer ${GATEWAY_KEY}"}
+            management.endpoint.env.show-values=always
+            """
+                .formatted(MARKER));
+    assertThat(get("env/baokit.headers")).contains("******").doesNotContain(MARKER);
+    assertThat(get("env")).contains(Servers.OPENBAO).doesNotContain(MARKER);
+  }
+
+  @Test
   void shortValueHidesOnlyItselfAndPlaceholdersThatUseIt() throws Exception {
     Servers.write("short", Map.of("retries", 3, "pin", "x7q"));
     serve(
