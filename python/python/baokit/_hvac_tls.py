@@ -53,8 +53,9 @@ class Tls(NamedTuple):
         return {
             "verify_tls": bool(self.verify),
             "ca_path": self.verify if isinstance(self.verify, str) else None,
-            "client_certificate_pem": self.files[0].read_text() if self.files else None,
-            "client_key_pem": self.files[-1].read_text() if self.files else None,
+            # The client rejects a file that isn't PEM. A decoding error would hold the key.
+            "client_certificate_pem": self.files[0].read_text(errors="replace") if self.files else None,
+            "client_key_pem": self.files[-1].read_text(errors="replace") if self.files else None,
         }
 
 

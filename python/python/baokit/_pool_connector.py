@@ -14,6 +14,7 @@ from typing import Any, TypeAlias, TypeVar
 
 from . import AsyncKept, BaokitError, Kept
 from ._baokit import _Attempts, _Login
+from ._frames import clear_driver_frames, clears_frames
 
 # A DB-API connection.
 Connection: TypeAlias = Any
@@ -104,6 +105,7 @@ class Connector:
         arguments = [weakref.ref(self), self._credential.maintenance_interval]
         threading.Thread(target=_watch, args=arguments, name="baokit-pool", daemon=True).start()
 
+    @clears_frames
     def connect(self, log_in: LogIn, deadline: float) -> tuple[Connection, State]:
         """Logs in. It waits for a usable credential until `deadline`, on the monotonic clock."""
         attempts, reason = _Attempts(), "the credential has expired"
@@ -167,7 +169,11 @@ class Connector:
             raise
 
     def _log_in(self, log_in: LogIn, login: _Login) -> Connection:
-        connection = log_in({"user": login.username, "password": login.expose_password()})
+        try:
+            connection = log_in({"user": login.username, "password": login.expose_password()})
+        except BaseException as error:
+            clear_driver_frames(error)
+            raise
         self._credential.accept(login)
         return connection
 

@@ -11,6 +11,7 @@ from typing import Any, TypeVar
 from . import BaokitError, Client, Secret
 from ._baokit import _read_references
 from ._errors import make  # type: ignore[attr-defined]
+from ._frames import clears_frames
 from ._reference_search import Search, Slot
 from ._temporary import temporary_client
 
@@ -19,6 +20,7 @@ _Settings = TypeVar("_Settings", bound=MutableMapping[Any, Any])
 _Result = Secret | BaokitError | None
 
 
+@clears_frames
 def resolve_references(
     settings: _Settings, *, client: Client | Callable[[], Client] | None = None, literal: Iterable[str] = ()
 ) -> _Settings:

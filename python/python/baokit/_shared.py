@@ -12,6 +12,7 @@ from weakref import WeakSet
 from . import AsyncClient
 from ._baokit import _Checks, _UsedTokens
 from ._environment import ClientVariables, Snapshot, changed_error
+from ._frames import clears_frames
 
 # The most clients and warnings that are remembered. Variables with short-lived tokens would add them without end.
 _CAPACITY = 4096
@@ -111,6 +112,7 @@ class Sharing:
 current = Sharing(None)
 
 
+@clears_frames
 def shared_client() -> AsyncClient:
     """Returns the client of `SecretsApi.from_env()` and of the objects that have none of their own.
 
@@ -120,6 +122,7 @@ def shared_client() -> AsyncClient:
     return current.client()
 
 
+@clears_frames
 def set_shared_client(client: AsyncClient | None) -> None:
     """Replaces the shared client, also for existing objects. With `None`, the next call creates one from the environment.
 
@@ -128,7 +131,5 @@ def set_shared_client(client: AsyncClient | None) -> None:
     """
     global current
     if client is not None and not isinstance(client, AsyncClient):
-        kind = type(client).__name__
-        del client  # It may be a token, and tracebacks can show local variables.
-        raise TypeError(f"the shared client must be a baokit.AsyncClient or None, not {kind}")
+        raise TypeError(f"the shared client must be a baokit.AsyncClient or None, not {type(client).__name__}")
     current = Sharing(client)

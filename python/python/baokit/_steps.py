@@ -11,6 +11,7 @@ from typing import Any, Protocol
 
 from ._baokit import Secret, SecretValue
 from ._errors import BaokitError
+from ._frames import clears_frames
 from ._results import Rotated
 
 __all__ = ["RotationSteps"]
@@ -84,6 +85,7 @@ class _Outcomes:
             raise error from self._cause
 
 
+@clears_frames
 def run(rotation: Any, steps: RotationSteps) -> Rotated:  # noqa: ANN401 (an unexported native class)
     """Runs the steps on the calling thread. Async steps share one event loop, so that they can share a connection."""
     outcomes = _Outcomes(rotation.convert)
@@ -99,6 +101,7 @@ def run(rotation: Any, steps: RotationSteps) -> Rotated:  # noqa: ANN401 (an une
         return progress
 
 
+@clears_frames
 async def run_async(rotation: Any, steps: RotationSteps) -> Rotated:  # noqa: ANN401 (an unexported native class)
     """Runs async steps in the calling task, and plain ones on a worker thread."""
     outcomes = _Outcomes(rotation.convert)
@@ -108,11 +111,16 @@ async def run_async(rotation: Any, steps: RotationSteps) -> Rotated:  # noqa: AN
             outcomes.started(name)
             step = getattr(steps, name)
             try:
-                result = step(*arguments) if iscoroutinefunction(step) else await _to_thread()(step, *arguments)
+                result = step(*arguments) if iscoroutinefunction(step) else await _call_on_thread(step, arguments)
                 outcomes.returned(await result if isawaitable(result) else result)
             except Exception as error:
                 outcomes.raised(error)
         return progress
+
+
+def _call_on_thread(step: Callable[..., object], arguments: list[object]) -> Awaitable[object]:
+    # The thread pool's frames aren't cleared, and a method's `repr` includes its object's, which may show a password.
+    return _to_thread()(lambda: step(*arguments))
 
 
 def _to_thread() -> Callable[..., Awaitable[object]]:

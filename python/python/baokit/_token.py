@@ -13,6 +13,7 @@ from inspect import isawaitable
 from time import monotonic
 
 from ._baokit import SecretValue
+from ._frames import clears_frames
 
 Reply = Callable[[object, str], None]
 IsAwaited = Callable[[], bool]
@@ -125,37 +126,42 @@ class Callback:
 
     def _run(self, arguments: tuple[bytes, ...], run: Run, reply: Reply) -> None:
         """Passes the result or a failure reason to `reply`. Omits exception messages, which may contain the token."""
-        function = self._function
-        if function is None:
-            reply(None, "the client is closed")
-            return
         causes = self._causes()
         if causes is None:
             causes = Causes()
-        failures = causes.failures
         try:
-            result = function(*arguments)
-            if isawaitable(result):
-                run.is_async = True
-                if run.loop:
-                    result = asyncio.run_coroutine_threadsafe(_wait(result), run.loop).result()
-                else:
-                    result = asyncio.run(_wait(result))
-            if isinstance(result, SecretValue):
-                result = result.expose_str()
-            if isinstance(result, self.returns):
-                # Keep the exception of a concurrent failure, which its call may not have raised yet.
-                if causes.failures == failures:
-                    causes.clear()
-                reply(result, "")
-            else:
-                reply(None, self.returned.format(type(result).__name__))
+            self._call(arguments, run, reply, causes)
         except BaseException as error:
             reason = self.raised.format(type(error).__name__)
             causes.record(reason, error)
             # The exception's traceback holds this frame, so avoid a cycle.
             del causes
             reply(None, reason)
+
+    @clears_frames
+    def _call(self, arguments: tuple[bytes, ...], run: Run, reply: Reply, causes: Causes) -> None:
+        """Keeps the function and its result out of the frame of `_run`, which is still running when the exception is raised."""
+        function = self._function
+        if function is None:
+            reply(None, "the client is closed")
+            return
+        failures = causes.failures
+        result = function(*arguments)
+        if isawaitable(result):
+            run.is_async = True
+            if run.loop:
+                result = asyncio.run_coroutine_threadsafe(_wait(result), run.loop).result()
+            else:
+                result = asyncio.run(_wait(result))
+        if isinstance(result, SecretValue):
+            result = result.expose_str()
+        if isinstance(result, self.returns):
+            # Keep the exception of a concurrent failure, which its call may not have raised yet.
+            if causes.failures == failures:
+                causes.clear()
+            reply(result, "")
+        else:
+            reply(None, self.returned.format(type(result).__name__))
 
 
 class CredentialCallback(Callback):

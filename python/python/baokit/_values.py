@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import fields, is_dataclass
 
+from ._frames import clears_frames
 from ._models import check_models
 
 
+@clears_frames
 def plain(value: object, is_patch: bool) -> object:
     """Converts a mapping, dataclass or pydantic model to a dict, or unwraps a pydantic secret. Otherwise returns None."""
     if isinstance(value, Mapping):

@@ -29,6 +29,7 @@ from . import AsyncClient, _shared
 from ._baokit import _Exchange, _SecretsApi
 from ._checks import CheckSource, warn_if_events_are_lost
 from ._environment import ClientVariables, setting_error
+from ._frames import clears_frames
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -55,6 +56,7 @@ class SecretsApi:
         self._cached = (self._key(), factory())
 
     @classmethod
+    @clears_frames
     def from_env(cls, env: Mapping[str, str] | None = None, **settings: Unpack[Settings]) -> SecretsApi:
         """Creates the API from the variables in `env` (default: os.environ). Keyword arguments are passed to the client.
 
@@ -64,13 +66,8 @@ class SecretsApi:
         `env` is copied. Only os.environ is read again in a forked process, where requests fail if it has since lost a check or
         changed its tenant or namespace.
         """
-        try:
-            factory = _Factory(env, settings)
-            return cls(factory, is_shared=factory.is_shared())
-        except Exception as error:
-            # Delete the credentials, because tracebacks can show local variables.
-            del env, settings
-            raise error.with_traceback(None) from error.__cause__
+        factory = _Factory(env, settings)
+        return cls(factory, is_shared=factory.is_shared())
 
     def add_to(self, app: Any) -> None:  # noqa: ANN401 (Starlette is optional)
         """Serves `/api/secrets` and the paths below it in a FastAPI or Starlette application or router.
@@ -98,6 +95,7 @@ class SecretsApi:
             # Unlike FastAPI's decorators, `add_route` ignores the router's prefix.
             router.add_route(getattr(router, "prefix", "") + path, _Route(self), name=self.__name__, include_in_schema=False)
 
+    @clears_frames
     async def __call__(self, scope: Message, receive: Receive, send: Send) -> None:
         """The ASGI entry point."""
         if scope["type"] == "http":
@@ -156,6 +154,7 @@ class _Route:
     def __init__(self, api: SecretsApi) -> None:
         self._api = api
 
+    @clears_frames
     async def __call__(self, scope: Message, receive: Receive, send: Send) -> None:
         rest = scope["path_params"].get("path")
         path = _BASE if rest is None else f"{_BASE}/{rest}"
@@ -188,6 +187,7 @@ class _Factory:
         return _SecretsApi(self._checks.new_enforcer(client))
 
 
+@clears_frames
 async def _listen(receive: Receive, exchange: _Exchange) -> None:
     """Forwards the request body. Returns when the client disconnects."""
     while (message := await receive())["type"] == "http.request":

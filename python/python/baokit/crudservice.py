@@ -37,6 +37,7 @@ from ._baokit import _Enforcer
 from ._checks import CheckSource, authorized, require_authorized_tenant
 from ._environment import ClientVariables, setting_error
 from ._errors import make  # type: ignore[attr-defined]
+from ._frames import clears_frames
 from ._settings import Json
 from ._shared import set_shared_client, shared_client
 from ._strategies import HasStrategies, other_providers
@@ -79,6 +80,7 @@ class VaultTimeoutError(VaultOperationError):
 def _operation(function: Callable[P, Awaitable[T]]) -> Callable[P, Coroutine[Any, Any, T]]:
     """Translates baokit's exceptions to this module's."""
 
+    @clears_frames
     @functools.wraps(function)
     async def call(*args: P.args, **kwargs: P.kwargs) -> T:
         try:
@@ -99,11 +101,9 @@ def _operation(function: Callable[P, Awaitable[T]]) -> Callable[P, Coroutine[Any
             raised = kind(str(error))
             vars(raised).update(vars(error))
             raised._approval = error.approval
-            # Delete the arguments, which may be secrets, because tracebacks can show local variables.
-            del args, kwargs
             raise raised from error.with_traceback(None)
         except (TypeError, ValueError) as error:
-            del args, kwargs
+            # Also drop the frames of other code that has converted the value, such as pydantic's.
             raise error.with_traceback(None) from error.__cause__
 
     return call
@@ -324,6 +324,7 @@ def _caller(execution_context: object) -> object:
 class _Checked:
     _own_client: AsyncClient | None = None
 
+    @clears_frames
     def __init__(self, client: AsyncClient | None = None, *, env: Mapping[str, str] | None = None) -> None:
         """`env` has the variables of the checks, and without `client`, those of the client. The default is os.environ.
 
@@ -360,6 +361,7 @@ class VaultService(_Checked, HasStrategies):
     The built-in providers aren't listed, and `openbao` among them can't be replaced: pass `client` and `env` instead.
     """
 
+    @clears_frames
     def __init__(
         self,
         ttl: float | timedelta = 60,
@@ -481,6 +483,7 @@ class SecretPolicyService(_Checked):
     ttl_seconds and max_uses. They are absent if no policy decision point is queried.
     """
 
+    @clears_frames
     def __init__(
         self, providers: Iterable[str] = (), client: AsyncClient | None = None, *, env: Mapping[str, str] | None = None
     ) -> None:

@@ -36,6 +36,7 @@ from requests.structures import CaseInsensitiveDict
 from requests.utils import get_encoding_from_headers, select_proxy
 
 from . import BaokitError, Client
+from ._frames import clears_frames
 from ._hvac_login import CLIENT_TOKEN, DEFAULT_CERTS, DEFAULT_TIMEOUT, has_nodes, settings_for, without_placeholder
 from ._hvac_tls import Cert, Tls, Verify, check_certificate, check_mounted, is_path
 
@@ -64,6 +65,7 @@ class RawAdapter(hvac.adapters.RawAdapter):  # type: ignore[misc]
     token: str | None
     """The token that hvac sends with each request."""
 
+    @clears_frames
     def __init__(
         self,
         base_uri: str = DEFAULT_URL,
@@ -86,6 +88,7 @@ class RawAdapter(hvac.adapters.RawAdapter):  # type: ignore[misc]
             # take_raft_snapshot() reads the session's setting.
             self._kwargs["verify"] = self._session.verify = verify
 
+    @clears_frames
     def __setstate__(self, state: dict[str, Any]) -> None:
         self.__dict__.update(state)
         # Reattach the transport, because pickling a session drops attributes that requests doesn't define.
@@ -112,6 +115,7 @@ class RawAdapter(hvac.adapters.RawAdapter):  # type: ignore[misc]
         self._session.adapters = {"": _Transport(self)}
         self._session.prepare_request = self._prepare
 
+    @clears_frames
     def _prepare(self, request: requests.Request) -> requests.PreparedRequest:
         # Keep only the first node: take_raft_snapshot() uses hvac's own adapter, whose URL starts with the node list.
         nodes = self.base_uri.strip("/")
@@ -127,6 +131,7 @@ class RawAdapter(hvac.adapters.RawAdapter):  # type: ignore[misc]
         # hvac's `url` may have changed, and the client's token must not reach other servers.
         return self._client if self._client and has_nodes(self._client, self.base_uri) else None
 
+    @clears_frames
     def login(self, url: str, use_token: bool = True, **kwargs: object) -> object:
         """Logs in without the baokit client's token, so that it doesn't depend on that client's credential."""
         # The transport ignores VAULT_CLIENT_CERT, and can't tell it from a `cert_pem` that names the same file.
@@ -194,6 +199,7 @@ class _Transport(BaseAdapter):  # type: ignore[misc]
         # Clients hold connections and can't be pickled. The copy creates its own.
         return _Transport, (self.adapter,)
 
+    @clears_frames
     def send(
         self,
         request: requests.PreparedRequest,

@@ -21,6 +21,7 @@ except ModuleNotFoundError as error:
     ) from error
 
 from . import AsyncClient, Client, Stats, __version__, _metrics
+from ._frames import clears_frames
 
 if TYPE_CHECKING:
     from ._observer import Outcome, Span
@@ -36,6 +37,7 @@ _instruments: weakref.WeakKeyDictionary[metrics.MeterProvider, _Instruments] = w
 _clients: dict[weakref.ref[Client | AsyncClient], _Instruments] = {}
 
 
+@clears_frames
 def instrument(
     client: _Client,
     *,

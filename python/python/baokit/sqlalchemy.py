@@ -21,6 +21,7 @@ from sqlalchemy.exc import DisconnectionError, MissingGreenlet
 from sqlalchemy.pool import ConnectionPoolEntry, Pool, PoolProxiedConnection, QueuePool
 
 from . import AsyncClient, AsyncKept, Client, Kept
+from ._frames import clears_frames
 from ._pool_connector import DEFAULT_TIMEOUT, MIN_TIMEOUT, Requester
 from ._sqlalchemy_connector import STATE, EngineConnector, wait_for
 
@@ -45,6 +46,7 @@ _inherited_pools: list[Pool] = []
 def use_credential(engine: Engine | AsyncEngine, kept: Kept | AsyncKept) -> None: ...
 @overload
 def use_credential(engine: Engine | AsyncEngine, kept: Client | AsyncClient, uri: str) -> None: ...
+@clears_frames
 def use_credential(engine: Engine | AsyncEngine, kept: Kept | AsyncKept | Client | AsyncClient, uri: str | None = None) -> None:
     """Makes `engine` log in with the `username` and `password` of a kept credential. Call it before the first connection.
 
@@ -134,6 +136,7 @@ class _Binding:
         if self._connector:
             self._connector.start()
 
+    @clears_frames
     def _connect(self, _dialect: Dialect, entry: ConnectionPoolEntry, args: list[Any], params: dict[str, Any]) -> object:
         # SQLAlchemy doesn't expose `connect_args` any earlier.
         if _LOGIN_KEYS & params.keys():

@@ -16,6 +16,7 @@ from django.db.models.signals import post_migrate, pre_migrate
 from django.db.utils import DatabaseErrorWrapper
 from django.utils.asyncio import async_unsafe
 
+from .._frames import clears_frames
 from .._pool_connector import DEFAULT_TIMEOUT, MIN_TIMEOUT, Connection, State, no_credential
 from . import _owner, _process
 
@@ -40,6 +41,7 @@ _SEVERAL_TRANSACTIONS = (
 class DatabaseClient(client.DatabaseClient):
     """Passes the credential and the owner role to `dbshell`."""
 
+    @clears_frames
     def settings_to_cmd_args_env(self, settings_dict: dict[str, Any], parameters: list[str]) -> object:
         login = self.connection.connector().kept.current().value.expose()
         settings_dict = {**settings_dict, "USER": login["username"], "PASSWORD": login["password"]}
@@ -53,6 +55,7 @@ class DatabaseClient(client.DatabaseClient):
 class DatabaseWrapper(base.DatabaseWrapper):
     client_class = DatabaseClient
 
+    @clears_frames
     def __init__(self, settings_dict: dict[str, Any], alias: str = "default") -> None:
         if problem := _problem(settings_dict):
             raise ImproperlyConfigured(f"DATABASES[{alias!r}] {problem}")
@@ -103,6 +106,7 @@ class DatabaseWrapper(base.DatabaseWrapper):
         timeout = pool.get("timeout") if isinstance(pool, dict) else None
         return max(float(timeout or options.get("connect_timeout") or DEFAULT_TIMEOUT), MIN_TIMEOUT)
 
+    @clears_frames
     def connector(self, process: _process.Process | None = None) -> _process.AliasConnector:
         process = process or _process.current()
         alias = self.alias
@@ -121,6 +125,7 @@ class DatabaseWrapper(base.DatabaseWrapper):
         self._check_source()
         return super().create_cursor(name)
 
+    @clears_frames
     def _check_source(self) -> None:
         """Fails if the connection was opened for another `CREDENTIAL` or `CLIENT`, as a persistent or pooled one may be."""
         if self.state:
@@ -128,6 +133,7 @@ class DatabaseWrapper(base.DatabaseWrapper):
             _process.current().check_source(self.alias, self.settings_dict, connector.source)
 
     @async_unsafe
+    @clears_frames
     def get_new_connection(self, conn_params: dict[str, Any]) -> Connection:
         deadline = time.monotonic() + self._timeout
         # Also with a pool, whose threads would only log why there is no credential.
@@ -231,6 +237,7 @@ def _log_in(driver: ModuleType, params: dict[str, Any], login: dict[str, str]) -
     return driver.connect(**params, **login)
 
 
+@clears_frames
 def _create_as_owner(execute: Callable[..., object], sql: object, params: object, many: bool, context: dict[str, Any]) -> object:
     """Runs a statement as `OWNER_ROLE` if it creates an object, as `createcachetable` and a schema editor do."""
     wrapper, connection = context["connection"], context["cursor"].connection

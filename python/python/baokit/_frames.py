@@ -1,0 +1,158 @@
+"""Clears the variables of baokit's frames in a traceback, which error trackers and debug pages would show.
+
+`traceback.clear_frames` can't be used: it also clears the application's frames, and before Python 3.13 it closes each
+suspended coroutine among them.
+"""
+
+from __future__ import annotations
+
+import functools
+import sys
+from collections.abc import Awaitable, Callable, Coroutine, Iterator
+from inspect import iscoroutinefunction
+from opcode import opmap
+from types import FrameType, FunctionType, MethodType
+from typing import Any, TypeVar, cast
+
+_Function = TypeVar("_Function", bound=Callable[..., Any])
+
+
+def clears_frames(function: _Function) -> _Function:
+    """Makes a plain or async function clear baokit's finished frames, including its own, when an exception leaves it.
+
+    That covers all that it calls, such as generators and context managers. So only the places where other code calls
+    baokit need it: public functions, hooks, the start of a task, and the functions that the native module calls.
+    """
+    if iscoroutinefunction(function):
+        return cast(_Function, _CoroutineFunction(function))
+
+    @functools.wraps(function)
+    def call(*args: object, **kwargs: object) -> object:
+        try:
+            return function(*args, **kwargs)
+        except BaseException as error:
+            # This frame is still running, so it can't be cleared.
+            del args, kwargs
+            _clear_own_frames(error)
+            raise
+
+    return cast(_Function, call)
+
+
+class _CoroutineFunction:
+    """An `async def` function whose coroutines hold their arguments in a closure, where tracebacks don't show them.
+
+    A real `async def` wrapper can't do that: if its task is cancelled before it starts, none of its code runs.
+    """
+
+    # Pass as a function, which `inspect` and `mock.create_autospec` check with isinstance().
+    __class__ = FunctionType  # type: ignore[assignment]
+    __wrapped__: Callable[..., Coroutine[Any, Any, object]]
+
+    def __init__(self, function: Callable[..., Coroutine[Any, Any, object]]) -> None:
+        functools.update_wrapper(self, function)
+
+    @clears_frames
+    def __call__(self, /, *args: object, **kwargs: object) -> object:
+        function = self.__wrapped__
+        # Reject wrong arguments now, as `async def` does: uvicorn tells an application from a factory by that. The coroutine
+        # isn't kept, because it would warn that it was never awaited if the task is cancelled before it starts.
+        function(*args, **kwargs).close()
+        coroutine: Any = _run(lambda: function(*args, **kwargs))
+        # For the warning "never awaited", and the `repr` of a task.
+        coroutine.__name__, coroutine.__qualname__ = function.__name__, function.__qualname__
+        return coroutine
+
+    def __get__(self, instance: object, owner: type | None = None) -> object:
+        return self if instance is None else MethodType(self, instance)
+
+    def __getattr__(self, name: str) -> object:
+        """Supplies attributes such as `__code__`, by which `inspect` recognizes a coroutine function."""
+        return getattr(self.__wrapped__, name)
+
+    def __reduce__(self) -> str:
+        """Pickles and copies it by name, like a function."""
+        return self.__wrapped__.__qualname__
+
+    def __repr__(self) -> str:
+        return repr(self.__wrapped__)
+
+
+async def _run(start: Callable[[], Awaitable[object]]) -> object:
+    try:
+        return await start()
+    except BaseException as error:
+        # Release the arguments, which the traceback would keep alive.
+        del start
+        _clear_own_frames(error)
+        raise
+
+
+def _clear_own_frames(error: BaseException) -> None:
+    for linked in _chain(error):
+        for frame in _frames(linked):
+            if str(frame.f_globals.get("__name__")).partition(".")[0] == "baokit":
+                _clear(frame)
+
+
+def clear_driver_frames(error: BaseException) -> None:
+    """Clears all finished frames below the caller, which has passed a password to a driver and caught `error`."""
+
+    def was_caught_by_driver(linked: BaseException) -> bool:
+        # The application may connect while it handles an exception, which then becomes the context of the driver's. A
+        # traceback starts at the frame that caught it, and the application's hasn't finished.
+        return linked.__traceback__ is None or _clear(linked.__traceback__.tb_frame)
+
+    for linked in _chain(error, was_caught_by_driver):
+        for frame in _frames(linked):
+            _clear(frame)
+
+
+def _chain(error: BaseException, follows: Callable[[BaseException], bool] = lambda _: True) -> list[BaseException]:
+    """Returns `error` and its causes, contexts and group members at any depth, each once."""
+    found, seen = [error], {id(error)}
+    # The loop also visits the items that it appends.
+    for current in found:
+        for linked in (current.__cause__, current.__context__, *_members(current)):
+            if linked is not None and id(linked) not in seen:
+                seen.add(id(linked))
+                if follows(linked):
+                    found.append(linked)
+    return found
+
+
+def _members(error: BaseException) -> tuple[BaseException, ...]:
+    # By name, because on Python 3.10 the class comes from the package `exceptiongroup`.
+    is_group = any(kind.__name__ == "BaseExceptionGroup" for kind in type(error).__mro__)
+    return getattr(error, "exceptions", ()) if is_group else ()
+
+
+def _frames(error: BaseException) -> Iterator[FrameType]:
+    entry = error.__traceback__
+    while entry is not None:
+        yield entry.tb_frame
+        entry = entry.tb_next
+
+
+def _clear(frame: FrameType) -> bool:
+    """Clears `frame` if it has finished, and returns whether it has."""
+    if sys.version_info < (3, 13) and _is_at_yield(frame):
+        return False
+    try:
+        frame.clear()
+    except RuntimeError:
+        # It is running or, from Python 3.13, suspended.
+        return False
+    return True
+
+
+def _is_at_yield(frame: FrameType) -> bool:
+    """Returns `True` for a suspended generator or coroutine, such as a worker that has passed its exception to a future.
+
+    A frame doesn't expose its state, so this is also `True` for a generator that an exception has ended at a `yield`.
+    """
+    code, offset = frame.f_code.co_code, frame.f_lasti
+    if code[offset] == opmap["YIELD_VALUE"]:
+        return True
+    # Python 3.10 suspends an `await` one instruction before its YIELD_FROM, so that it runs again.
+    return offset + 2 < len(code) and code[offset + 2] == opmap.get("YIELD_FROM")
