@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from ._baokit import _Enforcer
 from ._environment import setting_error
+from ._frames import clears_frames
 
 
 class Strategy(Protocol):
@@ -39,6 +40,17 @@ class HasStrategies:
             inherited = getattr(super(), "__getattr__", self.__getattribute__)
             return inherited(name)
 
+        @clears_frames
+        def __setattr__(self, name: str, value: object) -> None:
+            """Refuses an assignment to `strategies`, which reads would ignore. A subclass may have its own such attribute."""
+            is_plain_service = HasStrategies in type(self).__bases__
+            if name != "strategies" or not is_plain_service:
+                super().__setattr__(name, value)
+            # The object's own view is accepted, but not stored: a copy of the object would share it.
+            elif not (isinstance(value, Strategies) and value._owner is self):
+                advice = "pass strategies= to VaultService, or add one with service.strategies[name] = strategy"
+                raise setting_error("strategies", "the attribute can't be assigned", advice)
+
     def _current_strategies(self) -> Mapping[str, Strategy]:
         given = {} if self._strategies is None else self._strategies
         if not self._strategy_changes:
@@ -64,6 +76,13 @@ class Strategies(MutableMapping[str, Strategy]):
     def __repr__(self) -> str:
         return f"<strategies {sorted(self)}>"
 
+    def copy(self) -> dict[str, Strategy]:
+        """Returns the current strategies as a dict, whose changes don't reach the object."""
+        return dict(self._owner._current_strategies())
+
+    __copy__ = copy
+
+    @clears_frames
     def __setitem__(self, provider: str, strategy: Strategy) -> None:
         # The object would look like a tenant's, but still read the process's files.
         if provider == "openbao" and self._owner._strategies is None:
