@@ -6,6 +6,7 @@ import multiprocessing
 import os
 import threading
 import time
+import traceback
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
@@ -21,7 +22,10 @@ from django.core.management import call_command
 from django.db import OperationalError, ProgrammingError, connections, models, transaction
 from django.db.models.signals import post_migrate, pre_migrate
 from django.db.utils import ConnectionHandler
+from django.template.defaultfilters import pprint
+from django.views.debug import ExceptionReporter
 from openbao_server import OpenBao
+from ports import free_port
 from postgres_server import Postgres, find_program
 from psycopg.sql import SQL, Identifier
 
@@ -33,7 +37,7 @@ Connect = Callable[..., DatabaseWrapper]
 MODES = {"plain": {}, "persistent": {"CONN_MAX_AGE": None}, "pooled": {"OPTIONS": {"pool": {"min_size": 2}}}}
 every_mode = pytest.mark.parametrize("mode", MODES.values(), ids=MODES)
 
-settings.configure()
+settings.configure(SECRET_KEY="for the debug page")
 django.setup()
 
 
@@ -406,3 +410,49 @@ def test_dbshell_runs_as_the_owner(connect: Connect, postgres: Postgres, owners:
     with mock.patch.object(wrapper.client.__class__, "executable_name", find_program("psql")):
         wrapper.client.runshell(["-Xc", "CREATE TABLE a ()"])
     assert {owner.strip('"') for owner in owners()} == {role}
+
+
+def leaks(error: BaseException | None, secret: str) -> list[str]:
+    """Returns the variables that hold `secret` in the frames of baokit and the driver, in every cause."""
+    if error is None:
+        return []
+    found = [
+        f"{frame.f_globals['__name__']}.{frame.f_code.co_name}: {name}"
+        for frame, _ in traceback.walk_tb(error.__traceback__)
+        if frame.f_globals["__name__"].startswith(("baokit", "psycopg"))
+        for name, value in frame.f_locals.items()
+        if secret in pprint(value)
+    ]
+    return found + leaks(error.__cause__, secret) + leaks(error.__context__, secret)
+
+
+@pytest.mark.parametrize("entry", ["query", "owner check", "pool"])
+def test_crash_report_of_a_database_outage_has_no_password(connect: Connect, entry: str) -> None:
+    wrapper = connect(HOST="127.0.0.1", PORT=free_port(), **MODES["pooled" if entry == "pool" else "plain"])
+    calls = {
+        "query": lambda: query(wrapper),
+        "owner check": wrapper.prepare_database,
+        # What the pool's threads call.
+        "pool": lambda: wrapper.pool.connection_class.connect("", **wrapper.pool.kwargs),
+    }
+    with pytest.raises((OperationalError, wrapper.Database.OperationalError), match="refused") as caught:
+        calls[entry]()
+    # The debug page and its HTML mail show every frame, including Django's and this one.
+    page = ExceptionReporter(None, caught.type, caught.value, caught.tb).get_traceback_html()
+    password = wrapper.connector().kept.current().value.expose()["password"]
+    assert leaks(caught.value, password) == []
+    assert "conninfo" in page and password not in page
+
+
+def test_crash_report_of_dbshell_has_no_password(connect: Connect) -> None:
+    wrapper = connect(HOST="127.0.0.1", PORT=free_port())
+    password = wrapper.connector().kept.current().value.expose()["password"]
+    with pytest.raises(OperationalError, match="refused") as caught:
+        wrapper.client.runshell([])
+    assert leaks(caught.value, password) == []
+
+
+def test_crash_report_of_wrong_settings_has_no_password(connect: Connect) -> None:
+    with pytest.raises(ImproperlyConfigured) as caught:
+        connect(PASSWORD="canary")
+    assert leaks(caught.value, "canary") == []
