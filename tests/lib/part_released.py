@@ -22,7 +22,7 @@ from report import COLOUR, Part, says
 from servers import listening
 
 # Each release was compared with the one before it, so the latest covers the items of all.
-COMMIT = "7891dbf9"
+COMMIT = "ba594289"
 CRATES = ["baokit_core", "baokit_service", "baokit", "baokit_postgres"]
 FEATURES = "baokit/axum,baokit-postgres/deadpool,baokit-postgres/sqlx"
 PROGRAMS = ROOT / "tests" / "released"
@@ -112,6 +112,6 @@ def _kotlin(part: Part, servers: dict[str, str]) -> None:
 
 def _all_ran(text: str) -> str:
     """Returns what is missing from the output of AllReleases.kt."""
-    commits = ("854dc26", "9a56cf04", "e79e3c5a", "71c713b8", "74c0880d", "a742aa92", "31710796", "7891dbf9")
+    commits = ("854dc26", "9a56cf04", "e79e3c5a", "71c713b8", "74c0880d", "a742aa92", "31710796", "7891dbf9", "ba594289")
     lines = ["released: ok", *(f"released {commit}: ok" for commit in commits)]
     return ", ".join(filter(None, (says(line)(text) for line in lines)))

@@ -16,18 +16,9 @@ from servers import launcher
 
 # The downloaded OpenBao binaries, which no commit contains.
 SERVERS = "tests/openbao/.servers"
-STARTS_OVER = "a call that has joined a failed run now runs the function again, as it did in 0.7"
 # The tests that must fail, each with its reason. Empty these when COMMIT changes.
-PYTHON_EXCEPTIONS = {
-    "tests/test_not_found.py::test_service_errors_have_both_attributes": "it calls a private method, which has changed",
-}
-JAVASCRIPT_EXCEPTIONS = {
-    "the exception of a joined token function is the cause": STARTS_OVER,
-    "the exception of a joined login function is the cause": STARTS_OVER,
-    "the exception of a joined jwt function is the cause": STARTS_OVER,
-    "messages spell options in camelCase, and leave paths and keys unchanged": "it expects advice that has been reworded",
-    "the README has six JavaScript examples": "it has gained one",
-}
+PYTHON_EXCEPTIONS: dict[str, str] = {}
+JAVASCRIPT_EXCEPTIONS: dict[str, str] = {}
 
 
 def released_tests(part: Part) -> None:

@@ -6,4 +6,5 @@ mod released_74c0880d;
 mod released_7891dbf9;
 mod released_9a56cf04;
 mod released_a742aa92;
+mod released_ba594289;
 mod released_e79e3c5a;
