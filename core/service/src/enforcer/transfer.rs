@@ -3,14 +3,14 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use baokit_core::{Copied, Host};
+use baokit_core::Host;
 
 use super::record::{Completion, OpenEvent};
 use super::{Enforcer, Permit, Who};
 use crate::audit::{Kind, KvVersion};
 use crate::caller::traced;
 use crate::error::{Code, Error, Result};
-use crate::kv2::{self, OnBehalfOf};
+use crate::kv2::{self, OnBehalfOf, Transferred};
 use crate::operation::Outcome;
 use crate::policy::{self, Store};
 use crate::purpose::Purpose;
@@ -77,13 +77,13 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         let trace_parent = write.caller.context.trace_parent;
         let copied = traced(trace_parent, pin!(self.copy(&read, &write, overwrite, moves, began.wall))).await;
         let copied = self.count_unreachable(destination, copied);
-        let version = copied.as_ref().ok().map(|copied| KvVersion::One(copied.source_version));
+        let version = copied.as_ref().ok().map(|it| KvVersion::One(it.copied.source_version));
         if moves && copied.is_ok() {
             // Otherwise a search for the source's readers would miss a caller who moved it and read the copy.
             let completion = Completion { version: version.clone(), ..Completion::default() };
             self.record_completion(&read, Kind::Permit, completion);
         }
-        let done = copied.as_ref().map(|copied| kv2::changed(copied.old_version, copied.new_version));
+        let done = copied.as_ref().map(|it| kv2::changed(it.copied.old_version, it.copied.new_version));
         let done = done.map_err(Error::clone);
         write_event.end(Completion::of(&done, None));
         let ended = match (&copied, self.client_of(source)) {
@@ -106,7 +106,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         overwrite: bool,
         moves: bool,
         wall: Duration,
-    ) -> Result<Copied> {
+    ) -> Result<Transferred> {
         let (source, destination) = (&read.access.resource, &write.access.resource);
         if (read.access.purpose, write.access.purpose) != (Purpose::Read, Purpose::Write) {
             return Err(Error::new(Code::PolicyDenied).because("the permits are for other purposes"));

@@ -14,7 +14,8 @@ use crate::error::{Error, Result};
 use crate::policy::pdp::Attributes;
 
 /// Errors from stamping that don't prevent the secret from being written.
-const IGNORED_STAMP_ERRORS: [CoreCode; 3] = [CoreCode::CasConflict, CoreCode::PermissionDenied, CoreCode::NotSupported];
+pub(super) const IGNORED_STAMP_ERRORS: [CoreCode; 3] =
+    [CoreCode::CasConflict, CoreCode::PermissionDenied, CoreCode::NotSupported];
 
 const CREATED_BY: &str = "created_by";
 const CREATED_AT: &str = "created_at";
@@ -66,7 +67,7 @@ fn attributes_of(metadata: Option<&Metadata>) -> Attributes {
     Attributes { is_new, ..Attributes::of(stored) }
 }
 
-async fn find_metadata<H: Host>(
+pub(super) async fn find_metadata<H: Host>(
     client: &Client<H>,
     uri: &SecretUri,
     options: ReadOptions,
@@ -113,12 +114,22 @@ pub(super) async fn stamp<H: Host>(
     metadata: Option<&Metadata>,
     behalf: &OnBehalfOf<'_>,
 ) -> baokit_core::Result<()> {
-    let empty = CustomMetadata::new();
-    let stored = metadata.map_or(&empty, Metadata::custom_metadata);
-    if stored.contains_key(CREATED_BY) {
+    if metadata.is_some_and(|metadata| metadata.custom_metadata().contains_key(CREATED_BY)) {
         return Ok(());
     }
-    let Some(change) = stamp_change(&stamp_of(behalf), stored) else { return Ok(()) };
+    add_stamp(client, uri, metadata, &stamp_of(behalf)).await
+}
+
+/// Adds the parts of `source`'s stamp that the secret lacks. Fails if its metadata is no longer `metadata`.
+pub(super) async fn add_stamp<H: Host>(
+    client: &Client<H>,
+    uri: &SecretUri,
+    metadata: Option<&Metadata>,
+    source: &CustomMetadata,
+) -> baokit_core::Result<()> {
+    let empty = CustomMetadata::new();
+    let stored = metadata.map_or(&empty, Metadata::custom_metadata);
+    let Some(change) = stamp_change(source, stored) else { return Ok(()) };
     let (mount, path) = (uri.mount_wire(), uri.path_wire());
     match metadata {
         Some(metadata) => client.kv2_patch_metadata(mount, path, &change, metadata.versions().metadata_version()).await,

@@ -1,15 +1,22 @@
 //! Copies and moves secrets. A move preserves the owner.
 
 use baokit_core::uri::SecretUri;
-use baokit_core::{Client, Code as CoreCode, Copied, CopyOptions, Host};
+use baokit_core::{Client, Code as CoreCode, Copied, CopyOptions, Host, ReadOptions};
 
-use super::owner::{stamp, stamp_change};
+use super::owner::{IGNORED_STAMP_ERRORS, add_stamp, find_metadata, stamp, stamp_change};
 use super::{OnBehalfOf, require_whole_secret};
 use crate::error::{Code, Error, Result};
 use crate::resource::Resource;
 
-/// Copies a secret. If the destination is new, this records its creator and owner; for a move, [`finish_move`] does
-/// that instead. The source of a move must be a whole secret, not a single version or key.
+/// A secret whose value has been copied.
+pub(crate) struct Transferred {
+    pub copied: Copied,
+    /// Whether the destination is new, and couldn't be stamped before its value was written.
+    lacks_stamp: bool,
+}
+
+/// Copies a secret. A new destination gets the caller as its creator and owner, or for a move those of the source. The
+/// source of a move must be a whole secret, not a single version or key.
 pub(crate) async fn copy<H: Host>(
     client: &Client<H>,
     from: &Resource,
@@ -17,34 +24,66 @@ pub(crate) async fn copy<H: Host>(
     overwrite: bool,
     moves: bool,
     behalf: OnBehalfOf<'_>,
-) -> Result<Copied> {
+) -> Result<Transferred> {
     let (from, to) = (from.uri()?.uri(), to.uri()?.uri());
     let mut options = CopyOptions::new().overwrite(overwrite);
     if moves {
         require_whole_secret(from)?;
         options = options.for_move();
     }
+    let is_stamped = match Box::pin(stamp_first(client, from, to, options, moves, &behalf)).await {
+        Err(error) if IGNORED_STAMP_ERRORS.contains(&error.code()) => false,
+        is_stamped => is_stamped?,
+    };
     let copied = client.copy_with(from.as_str(), to.as_str(), options).await?;
-    if copied.old_version == 0 && !moves {
-        // Stamp after copying, so that a missing source leaves no metadata behind. A failure here doesn't invalidate
-        // the copy.
-        if let Ok(metadata) = client.metadata(to.as_str()).await {
-            let _ = stamp(client, to, Some(&metadata), &behalf).await;
-        }
+    let lacks_stamp = copied.old_version == 0 && !is_stamped;
+    // A failure here doesn't invalidate the copy. For a move, `finish_move` does this, and keeps the source if it fails.
+    if lacks_stamp
+        && !moves
+        && let Ok(metadata) = client.metadata(to.as_str()).await
+    {
+        let _ = stamp(client, to, Some(&metadata), &behalf).await;
     }
-    Ok(copied)
+    Ok(Transferred { copied, lacks_stamp })
 }
 
-/// Completes a move after the copy: gives a new destination the source's owner, then deletes the source.
+/// Stamps the destination before its value is written, so that no failure can leave a value without an owner. Returns
+/// `false` if the destination already has versions.
+async fn stamp_first<H: Host>(
+    client: &Client<H>,
+    from: &SecretUri,
+    to: &SecretUri,
+    options: CopyOptions,
+    moves: bool,
+    behalf: &OnBehalfOf<'_>,
+) -> baokit_core::Result<bool> {
+    // A lagging standby may miss an unowned destination, which the stamp would then take over, or the source's owner.
+    let at_leader = ReadOptions::new().for_change();
+    let stored = find_metadata(client, to, at_leader).await?;
+    if stored.as_ref().is_some_and(|stored| stored.versions().current_version() > 0) {
+        return Ok(false);
+    }
+    // A missing source must leave no metadata behind.
+    client.check_copy(from, to, options).await?;
+    if moves {
+        let source = client.metadata_with(from.as_str(), at_leader).await?;
+        add_stamp(client, to, stored.as_ref(), source.custom_metadata()).await?;
+    } else {
+        stamp(client, to, stored.as_ref(), behalf).await?;
+    }
+    Ok(true)
+}
+
+/// Completes a move after the copy: stamps a new destination if that is still due, then deletes the source.
 pub(crate) async fn finish_move<H: Host>(
     client: &Client<H>,
     from: &Resource,
     to: &Resource,
-    copied: &Copied,
+    Transferred { copied, lacks_stamp }: &Transferred,
 ) -> Result<()> {
     let (from, to) = (from.uri()?.uri(), to.uri()?.uri());
     let moved = async {
-        if copied.old_version == 0 {
+        if *lacks_stamp {
             copy_stamp(client, from, to).await?;
         }
         client.delete_copied(from.as_str(), copied).await

@@ -237,3 +237,76 @@ fn write_with_cas_is_denied_if_another_owner_appears_during_the_decision() {
         assert_eq!(stored(&service), json!({"by": "ada"}));
     }
 }
+
+/// Returns a service with ada's secret `app`, whose PDP permits everything.
+fn with_adas_secret() -> Service {
+    let service = Service::new(&[]);
+    service.put("app", json!({"by": "ada"}));
+    set_custom(&service, "app", json!({"owner": "ada"}));
+    service
+}
+
+#[test]
+fn destination_has_its_owner_if_openbao_fails_after_the_value() {
+    for (name, owner) in [("copy", "alice"), ("move", "ada")] {
+        let service = with_adas_secret();
+        service.state.borrow_mut().fails_after = Some("/v1/secret/data/other");
+        let status = service.alice(&transfer(name, APP, OTHER)).status;
+        assert_eq!(status == 200, name == "copy");
+        assert_eq!(custom(&service, "other")["owner"], owner);
+    }
+}
+
+#[test]
+fn transfer_that_fails_after_the_owner_can_be_retried() {
+    for (name, owner) in [("copy", "alice"), ("move", "ada")] {
+        let service = with_adas_secret();
+        service.state.borrow_mut().fails_after = Some("/v1/secret/metadata/other");
+        assert_ne!(service.alice(&transfer(name, APP, OTHER)).status, 200);
+        assert_eq!(service.bao("GET", "secret/data/other", &Value::Null).0, 404);
+        service.state.borrow_mut().down.clear();
+        service.pass(120);
+        service.alice(&transfer(name, APP, OTHER)).ok();
+        assert_eq!(custom(&service, "other")["owner"], owner);
+    }
+}
+
+#[test]
+fn transfer_of_an_unusable_source_leaves_no_metadata() {
+    let service = with_adas_secret();
+    service.put("gone", json!({"by": "ada"}));
+    set_custom(&service, "gone", json!({"owner": "ada"}));
+    assert_eq!(service.bao("DELETE", "secret/data/gone", &Value::Null).0, 204);
+    for name in ["copy", "move"] {
+        for from in ["missing", "gone", "app?version=2", "app#by"] {
+            assert_ne!(service.alice(&transfer(name, &format!("openbao+kv2://secret/{from}"), OTHER)).status, 200);
+        }
+        assert_ne!(service.alice(&transfer(name, APP, &format!("{OTHER}#by"))).status, 200);
+        assert_eq!(service.bao("GET", "secret/metadata/other", &Value::Null).0, 404, "{name}");
+    }
+}
+
+#[test]
+fn transfer_does_not_take_over_an_unowned_secret() {
+    for name in ["copy", "move"] {
+        for overwrite in [false, true] {
+            let service = with_adas_secret();
+            service.put("other", json!({"by": "nobody"}));
+            let body = json!({"fromUri": APP, "toUri": OTHER, "overwrite": overwrite});
+            let status = service.alice(&TestRequest::post(&format!("/api/secrets/{name}"), body)).status;
+            assert_eq!(status, if overwrite { 200 } else { 409 });
+            assert_eq!(custom(&service, "other"), Value::Null, "{name}");
+        }
+    }
+}
+
+#[test]
+fn transfer_succeeds_without_access_to_metadata() {
+    for name in ["copy", "move"] {
+        let service = Service::open();
+        service.put("app", json!({"by": "ada"}));
+        service.state.borrow_mut().forbidden.push("/v1/secret/metadata/");
+        service.send(&transfer(name, APP, OTHER)).ok();
+        assert_eq!(service.bao("GET", "secret/data/other", &Value::Null).0, 200);
+    }
+}

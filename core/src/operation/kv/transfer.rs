@@ -178,6 +178,18 @@ impl<H: Host> Client<H> {
         self.span("copy", from).run(work).await
     }
 
+    /// Fails if a copy would fail before it writes. The Secrets API calls this before it stores the destination's owner.
+    #[doc(hidden)]
+    pub async fn check_copy(&self, from: &SecretUri, to: &SecretUri, options: CopyOptions) -> Result<()> {
+        let work = async {
+            let from = self.parse_whole_secret_uri(from.as_str())?;
+            let to = self.parse_bare_uri(to.as_str())?;
+            check_distinct(from.uri(), to.uri())?;
+            self.begin().read_source(from.uri(), options).await.map(drop)
+        };
+        self.span("read", from.as_str()).run(work).await
+    }
+
     /// Deletes the copied versions from the source, unless it was recreated. This is the second half of
     /// [`Client::move_to`], for applications that need a step between the copy and the deletion.
     ///
@@ -325,6 +337,17 @@ impl<H: Host> Operation<'_, H> {
     }
 
     pub(super) async fn copy(&self, from: &SecretUri, to: &SecretUri, options: CopyOptions) -> Result<Copied> {
+        let (source, created) = self.read_source(from, options).await?;
+        let mut sources = vec![source];
+        let mut progress = Progress::new(self);
+        if options.all_versions {
+            self.read_older_versions(SecretLocation::from_uri(from), &mut sources, &mut progress).await?;
+        }
+        self.write_copies(sources, created, to, options, progress).await
+    }
+
+    /// Returns the version to copy, and the hash of its creation time.
+    async fn read_source(&self, from: &SecretUri, options: CopyOptions) -> Result<(Secret, Option<u64>)> {
         let at = SecretLocation::from_uri(from);
         let pin = from.version().map(u64::from);
         let (held, run) = self.read_version(at, pin, Guarantee::Strong).await?;
@@ -333,12 +356,7 @@ impl<H: Host> Operation<'_, H> {
         if options.is_for_move {
             self.require_movable(at, &source).await?;
         }
-        let mut sources = vec![source];
-        let mut progress = Progress::new(self);
-        if options.all_versions {
-            self.read_older_versions(at, &mut sources, &mut progress).await?;
-        }
-        self.write_copies(sources, created, to, options, progress).await
+        Ok((source, created))
     }
 
     /// Writes `sources` as versions of `to`, oldest first. `sources` must be ordered newest first.
