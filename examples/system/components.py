@@ -20,7 +20,7 @@ OTHER_TENANT = "globex"
 # ha-cluster maintains a narrower policy named `crudservice`, and would overwrite this one under that name.
 ROLE = "crudservice-system"
 POLICY = """
-path "secret/*" { capabilities = ["create", "update", "read", "list", "delete"] }
+path "secret/*" { capabilities = ["create", "update", "read", "patch", "list", "delete"] }
 path "sys/leases/*" { capabilities = ["read", "list"] }
 """
 

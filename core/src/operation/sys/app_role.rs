@@ -314,8 +314,9 @@ impl<H: Host> AppRole<'_, H> {
     /// ```
     ///
     /// # Errors
-    /// If there is no such accessor, [`NotFound`](crate::Code::NotFound) or [`ServerError`](crate::Code::ServerError),
-    /// depending on the server version. The latter is retried until the deadline.
+    /// If there is no such accessor, as for a spent secret ID, [`NotFound`](crate::Code::NotFound) or
+    /// [`Indeterminate`](crate::Code::Indeterminate), depending on the server version. The latter follows retries until
+    /// the deadline, because a lagging standby gives the same response for a live secret ID.
     pub async fn destroy_secret_id(&self, name: &str, accessor: &str) -> Result<()> {
         let path = self.role_path(name)? + "/secret-id-accessor/destroy";
         let body = json!({ "secret_id_accessor": accessor });
