@@ -236,7 +236,7 @@ pub fn raise(py: Python<'_>, error: &Error) -> PyErr {
     let exception = exception.and_then(|exception| {
         fields.set_item("code", code.as_str())?;
         fields.set_item("http_status", code.status())?;
-        fields.set_item("retryable", code.status() == 503)?;
+        fields.set_item("retryable", error.is_retryable())?;
         fields.set_item("advice", error.advice())?;
         exception.getattr("__dict__")?.call_method1("update", (fields,))?;
         Ok(exception)

@@ -32,6 +32,7 @@ pub fn raise(py: Python<'_>, error: Error) -> PyErr {
     let fields = (message, code, error.subject(), error.node(), error.tries(), messages.ok(), advice, approval.ok());
     let result = MAKE.import(py, "baokit._errors", "make").and_then(|make| make.call1(fields));
     let result = result.and_then(|exception| {
+        exception.setattr("retryable", error.is_retryable())?;
         exception.setattr("is_not_found", error.is_not_found())?;
         exception.setattr("server_status", error.status())?;
         if error.is_null_value() {

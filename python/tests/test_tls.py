@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from prerequisites import require_openssl
 
-from baokit import BaokitError, Client
+from baokit import BaokitError, Client, resolve_references
 
 URI = "openbao+kv2://secret/app/api#token"
 SECRET = json.dumps({"data": {"data": {"token": "v"}, "metadata": {"version": 1, "created_time": "2026-01-01T00:00:00Z"}}})
@@ -93,6 +93,22 @@ def test_client_reloads_changed_ca_file(server: Server, tmp_path: Path, caplog: 
         assert [client.read(URI).version for _ in range(3)] == [1, 1, 1]
     (warning,) = [record.getMessage() for record in caplog.records if "stay in use" in record.getMessage()]
     assert "REQUESTS_CA_BUNDLE" in warning
+
+
+def test_another_certificate_is_retryable_only_after_a_good_handshake(server: Server) -> None:
+    settings = {"url": f"https://127.0.0.1:{server.server_port}", "token": "t", "allowed_mounts": ["secret"], "timeout": 1}
+    ca = server.certify("own")
+    with Client(**settings, ca_pem=ca) as used, Client(**settings, ca_pem=ca) as new:
+        used.read(URI)
+        # The old context would resume the client's session, without a certificate.
+        server.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        server.certify("other")
+        for client, is_retryable in [(used, True), (new, False)]:
+            with pytest.raises(BaokitError) as read:
+                client.read(URI)
+            with pytest.raises(BaokitError) as resolved:
+                resolve_references({"TOKEN": URI}, client=client)
+            assert [(it.value.code, it.value.retryable) for it in (read, resolved)] == [("TLS_FAILED", is_retryable)] * 2
 
 
 def test_advice_for_an_unknown_ca_works_without_variables(server: Server, tmp_path: Path) -> None:

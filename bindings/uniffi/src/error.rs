@@ -14,7 +14,7 @@ pub type Result<T> = std::result::Result<T, BaokitError>;
 /// The details of an error.
 #[derive(Clone, Debug, uniffi::Record)]
 pub struct Failure {
-    /// The error code and its properties. Its advice is this error's, which may be more specific than the code's.
+    /// The error code and its properties. `advice` and `retryable` are this error's, and may differ from the code's.
     pub code: CodeInfo,
     /// The key, path, setting or host at fault, if it is known.
     pub subject: Option<String>,
@@ -57,7 +57,11 @@ pub enum BaokitError {
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         Self {
-            code: CodeInfo { advice: error.advice().to_owned(), ..error.code().into() },
+            code: CodeInfo {
+                advice: error.advice().to_owned(),
+                retryable: error.is_retryable(),
+                ..error.code().into()
+            },
             subject: error.subject().map(str::to_owned),
             node: error.node().map(str::to_owned),
             tries: error.tries(),

@@ -237,6 +237,26 @@ class OkHttpTest {
     }
 
     @Test
+    fun `another certificate is retryable only after a good handshake`() {
+        val own = HeldCertificate.Builder().addSubjectAlternativeName("127.0.0.1").build()
+        val tls = HandshakeCertificates.Builder().heldCertificate(own).addTrustedCertificate(own.certificate).build()
+        val other = HandshakeCertificates.Builder().heldCertificate(HeldCertificate.Builder().build()).build()
+        app.sslSocketFactory(tls.sslSocketFactory(), tls.trustManager).protocols(listOf(Protocol.HTTP_1_1))
+
+        fun connect() = Client(url = "https://127.0.0.1:${server.port}", token = "t", timeout = 2.0, transport = OkHttpTransport(app.build()))
+
+        fun failure(client: Client) = assertThrows<BaokitException> { runBlocking { client.lookupSelf() } }.let { it.code to it.retryable }
+        connect().use { client ->
+            server.useHttps(tls.sslSocketFactory(), false)
+            server.enqueue(MockResponse().setResponseCode(400).addHeader("connection", "close").setBody("""{"errors":["bad"]}"""))
+            assertEquals("REQUEST_REJECTED" to false, failure(client))
+            server.useHttps(other.sslSocketFactory(), false)
+            assertEquals("TLS_FAILED" to true, failure(client))
+        }
+        connect().use { assertEquals("TLS_FAILED" to false, failure(it)) }
+    }
+
+    @Test
     @DisabledIfEnvironmentVariable(named = "BAOKIT_LIBRARY", matches = "mobile", disabledReason = "it has no Rust transport")
     fun `built-in transport says that it ignores the JDK's trust store`() {
         val tls = HandshakeCertificates.Builder().heldCertificate(HeldCertificate.Builder().build()).build()
