@@ -30,6 +30,7 @@ mod consistency;
 mod credential;
 mod dpop_key;
 mod draft;
+mod file_name;
 mod headers;
 mod login;
 mod lookup;
@@ -57,6 +58,9 @@ pub use self::credential::NonExhaustive as Gate;
 pub use self::credential::{ComputedLogin, Credential, JwtSource, LoginRequest, SERVICE_ACCOUNT_TOKEN};
 pub use self::dpop_key::DpopKey;
 pub(crate) use self::draft::{DAY, invalid};
+#[doc(hidden)]
+pub use self::file_name::credential_file_name;
+pub(crate) use self::file_name::redacted_path;
 #[doc(hidden)]
 pub use self::login::precedence_table;
 pub use self::options::{MORE_OPTIONS, Options};
@@ -133,6 +137,7 @@ pub struct Sources {
     pub address: Option<String>,
     pub namespace: Option<String>,
     pub timeout: Option<String>,
+    pub credential_file: Option<String>,
 }
 
 impl Values {
@@ -369,16 +374,17 @@ impl Settings {
     /// match `tests/vectors/config.json`, and durations are in seconds.
     #[must_use]
     pub fn describe(&self) -> Value {
-        let file = |pem: &Pem| match pem {
-            Pem::File(path) => Value::from(path.as_str()),
+        let file = |pem: &Pem, show: fn(&str) -> &str| match pem {
+            Pem::File(path) => Value::from(show(path)),
             Pem::Text(_) => Value::from("[text]"),
         };
-        let client = self.tls().client().map(|client| vec![file(&client.certificate), file(&client.key)]);
+        let client = self.tls().client();
+        let client = client.map(|it| vec![file(&it.certificate, redacted_path), file(&it.key, redacted_path)]);
         // These fields have no getter of their own in `SETTINGS`, so they are computed here.
         let derived = [
             ("nodes", self.nodes.iter().map(Origin::as_str).collect()),
             ("credential", self.credential_kind.into()),
-            ("ca", self.tls().ca().map(file).into()),
+            ("ca", self.tls().ca().map(|ca| file(ca, |path| path)).into()),
             ("client_certificate", client.into()),
             ("warnings", self.warnings.iter().map(|warning| warning.code().as_str()).collect::<Value>()),
         ];
@@ -506,7 +512,7 @@ pub enum Pem {
 impl fmt::Debug for Pem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::File(path) => write!(f, "File({path:?})"),
+            Self::File(path) => write!(f, "File({:?})", redacted_path(path)),
             Self::Text(_) => f.write_str("Text([redacted])"),
         }
     }

@@ -72,7 +72,7 @@ pub(crate) enum Method {
 impl From<&Credential> for Login {
     fn from(credential: &Credential) -> Self {
         let value = |secret: &SecretString| Source::Value(Arc::new(secret.clone()));
-        let file = |path: &Arc<str>| Source::Loaded(Loader::File(path.clone()));
+        let file = |path: &Arc<str>| Source::Loaded(Loader::file("token_file", path.clone()));
         let token = |source| Self { method: Method::Token, source, ..Self::default() };
         let login_at =
             |mount: &ApiPath, method, source| Self { method, source, mount: Some(mount.clone()), ..Self::default() };
@@ -134,6 +134,15 @@ impl Login {
         match &self.source {
             Source::Loaded(loader) | Source::WrappedInFile { file: loader, .. } => Some(loader),
             Source::None | Source::Value(_) | Source::Wrapped { .. } => None,
+        }
+    }
+
+    /// Sets the variable or option by which errors refer to the credential's file.
+    pub fn set_file_setting(&mut self, setting: &str) {
+        if let Source::Loaded(Loader::File(file)) | Source::WrappedInFile { file: Loader::File(file), .. } =
+            &mut self.source
+        {
+            file.setting = setting.into();
         }
     }
 

@@ -12,6 +12,8 @@ mod span;
 mod stats;
 mod trace_parent;
 
+#[doc(hidden)]
+pub use crate::call::redact_path;
 pub(crate) use recorder::{ActiveAttempt, ActiveOperation, Initiator, QueryLog, Recorder};
 pub use scope::Traced;
 pub(crate) use scope::{count_as_failed, count_cache_hit, count_fallback_read, operation_id};

@@ -28,6 +28,7 @@ use crate::config::{Credential, Settings};
 use crate::error::Error;
 use crate::host::Platform;
 use crate::http::Header;
+use crate::login::Login;
 use crate::route::leader::Leader;
 use crate::rules::{Rule, Rules};
 use crate::shared_request::Requester;
@@ -95,11 +96,15 @@ impl Session {
         nodes.may_have_stray_path = !settings.is_via_secrets_api();
         nodes.is_for_vault = settings.provider() == Provider::HashiCorp;
         nodes.namespace = settings.namespace().filter(|_| !settings.is_via_secrets_api()).map(Into::into);
+        let mut login = credential.as_ref().map(Login::from).unwrap_or_default();
+        if let Some(setting) = &settings.sources().credential_file {
+            login.set_file_setting(setting);
+        }
         Self {
             nodes,
             connections: Connections::default(),
             timeouts: Timeouts::default(),
-            tokens: Tokens::new(credential, settings.renewal_threshold()),
+            tokens: Tokens::new(login, settings.renewal_threshold()),
             index: IndexTracker::new(settings.is_for_page()),
             leader: Leader::new(settings),
             flights: Flights::default(),

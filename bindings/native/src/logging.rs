@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use baokit_core::http::FailureKind;
-use baokit_core::observe::{Attempt, Outcome};
+use baokit_core::observe::{Attempt, Outcome, redact_path};
 
 const TARGET: &str = "baokit::host";
 
@@ -17,12 +17,16 @@ pub(crate) fn attempt(attempt: &Attempt, outcome: &Outcome<'_>) {
 
 pub(crate) fn request(method: &str, node: &str, target: &str, ending: Ending, elapsed: Duration) {
     // A query may hold a credential, such as the code of an OIDC callback.
-    let target = target.split_once('?').map_or(target, |(path, _)| path);
+    let path = target.split_once('?').map_or(target, |(path, _)| path);
+    // A macro evaluates its fields only if the event is enabled.
+    let target = || redact_path(path);
     match ending {
         Some(Ok(status)) => {
-            tracing::debug!(target: TARGET, method, node, target, status, ?elapsed, "response received")
+            tracing::debug!(target: TARGET, method, node, target = &*target(), status, ?elapsed, "response received")
         }
-        Some(Err(kind)) => tracing::debug!(target: TARGET, method, node, target, ?kind, ?elapsed, "no response"),
-        None => tracing::debug!(target: TARGET, method, node, target, ?elapsed, "request cancelled"),
+        Some(Err(kind)) => {
+            tracing::debug!(target: TARGET, method, node, target = &*target(), ?kind, ?elapsed, "no response")
+        }
+        None => tracing::debug!(target: TARGET, method, node, target = &*target(), ?elapsed, "request cancelled"),
     }
 }

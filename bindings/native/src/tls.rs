@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::{fs, io};
 
-use baokit_core::config::{ClientCertificate, Pem, Tls};
+use baokit_core::config::{ClientCertificate, Pem, Tls, credential_file_name};
 use baokit_core::{Code, Error, Result};
 use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::crypto::CryptoProvider;
@@ -32,10 +32,19 @@ struct PemText {
 
 impl PemText {
     /// Loads inline PEM, a file, or all CA certificate files in a directory.
-    fn load(setting: &str, pem: &Pem) -> Result<Self> {
+    fn load_ca(setting: &str, pem: &Pem) -> Result<Self> {
+        Self::load(setting, pem, |setting, path| format!("{setting} {path}"))
+    }
+
+    /// Loads the client's key, or its certificate, which may include the key.
+    fn load_credential(setting: &str, pem: &Pem) -> Result<Self> {
+        Self::load(setting, pem, credential_file_name)
+    }
+
+    fn load(setting: &str, pem: &Pem, name_file: fn(&str, &str) -> String) -> Result<Self> {
         let (origin, text) = match pem {
             Pem::Text(text) => (setting.to_owned(), Ok(text.expose_secret().as_bytes().to_vec())),
-            Pem::File(path) => (format!("{setting} {path}"), read(Path::new(path))),
+            Pem::File(path) => (name_file(setting, path), read(Path::new(path))),
         };
         match text {
             Ok(text) => Ok(Self { origin, text: without_bom(Zeroizing::new(text)) }),
@@ -126,7 +135,7 @@ fn check_unused(tls: &Tls) -> Result<()> {
         return secure_config(tls).map(drop);
     }
     let Some(ca) = tls.ca().filter(|_| tls.verify()) else { return Ok(()) };
-    let ca = PemText::load(tls.ca_setting(), ca)?;
+    let ca = PemText::load_ca(tls.ca_setting(), ca)?;
     CertificateDer::from_pem_slice(&ca.text).map(drop).map_err(|_| ca.invalid("it contains no certificate"))
 }
 
@@ -143,7 +152,8 @@ fn secure_config(tls: &Tls) -> Result<ClientConfig> {
         None => builder.with_no_client_auth(),
         Some(ClientCertificate { certificate, key }) => {
             let settings = tls.client_settings();
-            let (certificate, key) = (PemText::load(settings.0, certificate)?, PemText::load(settings.1, key)?);
+            let certificate = PemText::load_credential(settings.0, certificate)?;
+            let key = PemText::load_credential(settings.1, key)?;
             builder
                 .with_client_auth_cert(certificate.certificates()?, key.key()?)
                 .map_err(|error| unusable_pair(&error, &certificate, &key))?
@@ -185,7 +195,7 @@ fn trusted(tls: &Tls) -> Result<Reloading<TrustRoots>> {
     };
     let setting = tls.ca_setting().to_owned();
     Reloading::new([&ca.clone()], move || {
-        let (ca, mut roots) = (PemText::load(&setting, &ca)?, RootCertStore::empty());
+        let (ca, mut roots) = (PemText::load_ca(&setting, &ca)?, RootCertStore::empty());
         let user_certificates = ca.certificates()?;
         for certificate in &user_certificates {
             roots.add(certificate.clone()).map_err(|_| ca.invalid("a certificate in it can't be used as a CA"))?;

@@ -309,6 +309,15 @@ async fn completed_or_cancelled_request_logs_one_event_without_its_query() {
 }
 
 #[tokio::test]
+async fn token_in_a_path_is_not_logged() {
+    CAPTURE.start();
+    let server = MockServer::start(json(200, SECRET)).await;
+    builder(&server.url).build().unwrap().send("GET", "auth/token/lookup/hvs.in-path").await.unwrap();
+    let logged = CAPTURE.lines().join("\n");
+    assert!(logged.contains("/v1/auth/token/lookup/REDACTED") && !logged.contains("hvs.in-path"), "{logged}");
+}
+
+#[tokio::test]
 async fn wildcard_before_a_single_label_is_explained() {
     let ca = TestCa::new();
     for (wildcard, is_explained) in [("*.openbao-internal", true), ("*.openbao.internal", false)] {

@@ -363,6 +363,24 @@ async fn certificate_and_key_in_one_pem_are_accepted() {
     assert!(error.to_string().contains("BAO_CLIENT_CERT") && error.to_string().contains("CLIENT_KEY"), "{error}");
 }
 
+#[test]
+fn key_in_place_of_a_path_is_not_quoted() {
+    for variable in ["BAO_CLIENT_CERT", "BAO_CLIENT_KEY"] {
+        let folder = Folder::new("misplaced");
+        let file = folder.0.join("client.pem");
+        fs::write(&file, TestCa::new().sign("client").0).unwrap();
+        let lookup = |name: &str| match name {
+            _ if name == variable => Some("LS0tLS1CRUdJTicanary".to_owned()),
+            "BAO_CLIENT_CERT" | "BAO_CLIENT_KEY" => file.to_str().map(str::to_owned),
+            _ => None,
+        };
+        let builder = baokit::Builder::from_lookup(Provider::OpenBao, lookup).url("https://127.0.0.1:1").token("root");
+        let error = builder.ca_pem(TestCa::new().pem()).build().unwrap_err();
+        assert_eq!(error.subject(), Some(variable));
+        assert!(!error.to_string().contains("canary"), "{error}");
+    }
+}
+
 /// From `openssl x509 -req` without extensions.
 const X509_V1: &str = "-----BEGIN CERTIFICATE-----
 MIIBFDCBuwIUfs8t2HyRC50r3Mv3r7No4C5VnpgwCgYIKoZIzj0EAwIwDTELMAkG

@@ -1,5 +1,7 @@
 //! Raw requests to OpenBao's API, for [`Client::send`](crate::Client::send).
 
+use std::borrow::Cow;
+use std::fmt;
 use std::sync::Arc;
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -33,13 +35,23 @@ const NODE_STATUS_PATHS: [&str; 4] = ["sys/health", "sys/init", "sys/leader", "s
 #[derive(Clone, Debug)]
 pub struct ApiRequest {
     method: String,
-    path: String,
+    path: RawPath,
     query: String,
     headers: Vec<(String, SecretString)>,
     body: Option<Result<Body>>,
     bearer: Bearer,
     namespace: Option<String>,
     as_received: bool,
+}
+
+/// A path as the caller wrote it, which may contain a token.
+#[derive(Clone)]
+struct RawPath(String);
+
+impl fmt::Debug for RawPath {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        paths::redact_path(&self.0).fmt(f)
+    }
 }
 
 impl ApiRequest {
@@ -50,7 +62,7 @@ impl ApiRequest {
     pub fn new(method: impl Into<String>, path: impl Into<String>) -> Self {
         Self {
             method: method.into(),
-            path: path.into(),
+            path: RawPath(path.into()),
             query: String::new(),
             headers: Vec::new(),
             body: None,
@@ -148,10 +160,13 @@ impl ApiRequest {
                 return Err(Error::new(Code::NotSupported).about("method").because(reason));
             }
         };
-        let path = self.path.strip_prefix("/v1/").or_else(|| self.path.strip_prefix('/')).unwrap_or(&self.path);
+        let RawPath(path) = &self.path;
+        let path = path.strip_prefix("/v1/").or_else(|| path.strip_prefix('/')).unwrap_or(path);
         // A trailing slash is optional for lists, because the server adds it.
         let path = if query.is_empty() { path } else { path.strip_suffix('/').unwrap_or(path) };
-        let path = ApiPath::parse(path)?;
+        // The parser's error quotes the invalid segment, which may be a token with a line break.
+        let has_token = matches!(paths::redact_path(path), Cow::Owned(_));
+        let path = ApiPath::parse(path).map_err(|error| if has_token { error.about("path") } else { error })?;
         let query = [query, &self.query].concat();
         let target = ["/v1/", path.wire(), &query.replacen('&', "?", 1)].concat();
 
@@ -160,6 +175,9 @@ impl ApiRequest {
         let creates_credential = !is_scan && !has_flag("list") && paths::creates_credential(path.wire());
         let replay = if method.is_read() && !creates_credential { RetrySafety::Harmless } else { RetrySafety::Unsafe };
         let mut spec = RequestSpec::new(method, target, replay);
+        if let Cow::Owned(redacted) = paths::redact_path(path.wire()) {
+            spec.redacted_path = Some(redacted.into());
+        }
         if let Some(body) = self.body.clone() {
             let body = body?;
             spec.set_body(body.clone())?;

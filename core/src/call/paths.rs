@@ -1,5 +1,7 @@
 //! Classifies the paths of raw requests by their segments, because the engine behind a path is unknown.
 
+use std::borrow::Cow;
+
 /// Paths at which a `GET` creates a credential. `+` matches one segment; other segments may precede or follow.
 ///
 /// Keep `docs/writes.md` in sync.
@@ -40,6 +42,24 @@ const NODE_LOCAL_ENDPOINTS: [&str; 15] = [
     "storage/raft/join",
     "unseal",
 ];
+
+/// What OpenTelemetry's conventions put in place of a credential in a URL.
+pub(crate) const REDACTED: &str = "REDACTED";
+
+/// The endpoints whose path may end with a token.
+const TOKEN_ENDPOINTS: [&str; 4] = ["lookup", "renew", "revoke", "revoke-orphan"];
+
+/// Redacts the token in a path such as `auth/token/lookup/TOKEN`, with everything that follows it. It is public for the
+/// hosts' logs, and isn't part of the stable API.
+#[must_use]
+pub fn redact_path(path: &str) -> Cow<'_, str> {
+    let token = path.split_once("auth/token/").and_then(|(_, rest)| rest.split_once('/'));
+    let token = token.filter(|(endpoint, token)| TOKEN_ENDPOINTS.contains(endpoint) && !token.is_empty());
+    match token.and_then(|(_, token)| path.strip_suffix(token)) {
+        Some(start) => [start, REDACTED].concat().into(),
+        None => path.into(),
+    }
+}
 
 /// Returns `true` if a request to `path` reads or changes only the node that executes it.
 pub(crate) fn is_node_local(path: &str) -> bool {

@@ -375,7 +375,7 @@ impl Credential {
 impl fmt::Debug for Credential {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::TokenFile(path, _) => write!(f, "TokenFile({path:?})"),
+            Self::TokenFile(path, _) => write!(f, "TokenFile({:?})", super::redacted_path(path)),
             Self::Inline(inner, _) => write!(f, "Inline({inner:?})"),
             Self::Elsewhere(inner, namespace) => write!(f, "{inner:?} in {namespace:?}"),
             Self::None | Self::AutoAuth | Self::Certificate { .. } => f.write_str(Login::from(self).kind()),

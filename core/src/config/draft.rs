@@ -121,6 +121,7 @@ impl Draft {
         };
         let login = Login::from(&credential);
         self.check_secrets_api(&login)?;
+        self.values.sources.credential_file = self.login.file_source(&login);
         let tenant = self.tenant_guard()?;
         self.warnings.extend(ignored_token);
         let nodes = self.take_nodes()?;

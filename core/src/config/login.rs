@@ -307,6 +307,12 @@ impl LoginSettings {
         self.get(name).map_or(name, |raw| &raw.key)
     }
 
+    /// Returns the name of the variable or option that supplied the file of `login`, if it has one.
+    pub fn file_source(&self, login: &Login) -> Option<String> {
+        let Some(Loader::File(file)) = login.loader() else { return None };
+        Some(self.source_name(&file.setting).to_owned())
+    }
+
     fn missing_error(&self, name: &str) -> Error {
         Error::new(Code::MissingSetting).about(format!("{}_{}", self.prefix, name.to_ascii_uppercase()))
     }

@@ -31,9 +31,11 @@ impl Login {
         match &self.source {
             Source::Value(value) => self.validate_secret(self.method.secret_parameter(), value),
             Source::Wrapped { token, .. } => check_token("wrapping_token", token),
-            Source::WrappedInFile { file, .. } => check_path("wrapped_secret_id_file", file.name()),
-            Source::Loaded(Loader::File(path)) => check_path(&format!("{}_file", self.method.secret_parameter()), path),
-            Source::Loaded(_) | Source::None => Ok(()),
+            Source::WrappedInFile { file: Loader::File(file), .. } => check_path(&file.setting, &file.path),
+            Source::Loaded(Loader::File(file)) => {
+                check_path(&format!("{}_file", self.method.secret_parameter()), &file.path)
+            }
+            Source::WrappedInFile { .. } | Source::Loaded(_) | Source::None => Ok(()),
         }
     }
 

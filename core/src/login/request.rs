@@ -48,12 +48,12 @@ impl Login {
     /// Returns the step after [`LoginStep::Load`].
     pub fn on_loaded(&mut self, value: SecretString) -> Result<LoginStep> {
         if let Source::WrappedInFile { file, role } = &self.source {
-            check_token(file.name(), &value)?;
+            check_token(&file.name(), &value)?;
             let read_from = Some(Box::new(self.source.clone()));
             self.source = Source::Wrapped { token: Arc::new(value), role: role.clone(), read_from };
             return self.begin();
         }
-        self.validate_secret(self.loader().map_or("", Loader::name), &value)?;
+        self.validate_secret(&self.loader().map(Loader::name).unwrap_or_default(), &value)?;
         match self.method {
             Method::Token => Ok(LoginStep::Done(LeasedAuth::without_lease(RequestAuth::Token(Arc::new(value))))),
             _ => self.build_request(Some(&value)),
@@ -96,7 +96,7 @@ impl Login {
     /// source, if any.
     fn build_request(&self, value: Option<&SecretString>) -> Result<LoginStep> {
         let failed = |reason| Err(Error::new(Code::AuthenticationFailed).because(reason));
-        let source = self.loader().map_or("", Loader::name);
+        let source = &self.loader().map(Loader::name).unwrap_or_default();
         let value = value.map(ExposeSecret::expose_secret);
         let json =
             || from_json(value.unwrap_or_default().as_bytes()).map_err(|_| invalid(source, "its result isn't JSON"));

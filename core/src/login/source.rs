@@ -1,5 +1,6 @@
 //! Where a login's secret comes from: a value, a file, an application callback or an identity service.
 
+use std::borrow::Cow;
 use std::fmt;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::pin::Pin;
@@ -8,6 +9,7 @@ use std::time::Duration;
 
 use secrecy::{ExposeSecret, SecretString};
 
+use crate::config::credential_file_name;
 use crate::error::{Cause, Code, Error, Result};
 use crate::host::{Host, within};
 use crate::http::{Failure, FailureKind};
@@ -81,7 +83,7 @@ pub(crate) enum Source {
 
 #[derive(Clone, Debug)]
 pub(crate) enum Loader {
-    File(Arc<str>),
+    File(CredentialFile),
     /// An application's function, and its name in errors.
     Function(TokenFunction, &'static str),
     /// An application's function that is called through `Host::load`, and its name in errors.
@@ -90,14 +92,32 @@ pub(crate) enum Loader {
     Aws(Arc<AwsLogin>),
 }
 
+#[derive(Clone)]
+pub(crate) struct CredentialFile {
+    /// The variable or option that names the file.
+    pub setting: Arc<str>,
+    /// Not to be shown as it is, because it may be the credential itself.
+    pub path: Arc<str>,
+}
+
+impl fmt::Debug for CredentialFile {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&credential_file_name(&self.setting, &self.path))
+    }
+}
+
 impl Loader {
-    /// Returns the name that is shown in errors and passed to the host.
-    pub fn name(&self) -> &str {
+    pub fn file(setting: &str, path: Arc<str>) -> Self {
+        Self::File(CredentialFile { setting: setting.into(), path })
+    }
+
+    /// Returns the name that is shown in errors.
+    pub fn name(&self) -> Cow<'static, str> {
         match self {
-            Self::File(path) => path,
-            Self::Function(_, name) | Self::Host(name) => name,
-            Self::Identity(identity) => identity.name,
-            Self::Aws(_) => "the AWS credentials",
+            Self::File(file) => credential_file_name(&file.setting, &file.path).into(),
+            Self::Function(_, name) | Self::Host(name) => (*name).into(),
+            Self::Identity(identity) => identity.name.into(),
+            Self::Aws(_) => "the AWS credentials".into(),
         }
     }
 
@@ -127,7 +147,8 @@ impl Loader {
 
     async fn load_once(&self, host: &impl Host) -> Result<SecretString, Failure> {
         match self {
-            Self::File(_) | Self::Host(_) => host.load(self.name()).await,
+            Self::File(file) => host.load(&file.path).await,
+            Self::Host(name) => host.load(name).await,
             Self::Function(function, _) => function.0().await,
             Self::Identity(identity) => identity.fetch(host).await,
             Self::Aws(login) => login.body(host).await,
@@ -156,7 +177,7 @@ impl Loader {
             Code::AuthenticationFailed
         };
         let cause = self.is_token_function().then_some(Cause::TokenFunction);
-        let mut error = Error::new(code).about(self.name().to_owned()).caused_by(cause);
+        let mut error = Error::new(code).about(self.name()).caused_by(cause);
         if code == Code::DeadlineExceeded {
             // The default advice is about a node, but none was contacted.
             error = error.with_advice(SLOW_SOURCE_ADVICE);

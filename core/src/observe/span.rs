@@ -8,6 +8,7 @@ use std::time::Duration;
 use super::metrics::{
     CACHE_HITS, CACHE_STALE_HITS, CANCELLED, CANCELLED_CODE, ERROR_TYPE, FAILOVERS, FALLBACK_READS, OPERATION,
 };
+use crate::call::{REDACTED, redact_path};
 use crate::config::Origin;
 use crate::error::Code;
 use crate::http::{FailureKind, Method, Response};
@@ -92,9 +93,6 @@ pub enum AttributeValue<'a> {
 
 use AttributeValue::Number;
 
-/// What OpenTelemetry's conventions put in place of a credential in a URL.
-const REDACTED: &str = "REDACTED";
-
 fn text_attribute(text: &str) -> AttributeValue<'_> {
     AttributeValue::Text(text.into())
 }
@@ -144,15 +142,11 @@ impl Span<'_> {
 /// the path, and every query value.
 fn redact(target: &str) -> (String, String) {
     let (path, query) = target.split_at_checked(target.find('?').unwrap_or(target.len())).unwrap_or_default();
-    let mut segments: Vec<_> = path.split('/').collect();
-    if let [.., "auth", "token", "lookup" | "renew" | "revoke" | "revoke-orphan", token] = segments.as_mut_slice() {
-        *token = REDACTED;
-    }
     let mut names = String::new();
     for (name, _) in query.split('&').filter_map(|pair| pair.split_once('=')) {
         names.extend([if names.is_empty() { "" } else { "&" }, name, "=", REDACTED]);
     }
-    (segments.join("/"), names)
+    (redact_path(path).into_owned(), names)
 }
 
 impl Operation<'_> {

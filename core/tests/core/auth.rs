@@ -115,7 +115,7 @@ fn token_file_is_read_lazily_and_reread_after_rejection() {
     let world = World::new(accepts_only(&good));
     let client = client(&world, Ok(Credential::token_file(FILE)));
     let error = world.run(client.read(URI)).unwrap_err();
-    assert_eq!((error.code(), error.subject()), (Code::InvalidSetting, Some(FILE)));
+    assert_eq!((error.code(), error.subject()), (Code::InvalidSetting, Some(&*format!("token_file {FILE}"))));
     assert!(error.to_string().contains("No such file"), "{error}");
 
     world.put_file(FILE, "first\n");
@@ -136,7 +136,7 @@ fn read_fails_if_token_file_still_holds_rejected_token() {
     world.put_file(FILE, "canary-stale");
     let client = client(&world, Ok(Credential::token_file(FILE)));
     let error = world.run(client.read(URI)).unwrap_err();
-    assert_eq!((error.code(), error.subject()), (Code::AuthenticationFailed, Some(FILE)));
+    assert_eq!((error.code(), error.subject()), (Code::AuthenticationFailed, Some(&*format!("token_file {FILE}"))));
     assert!(error.to_string().contains("still holds") && !error.to_string().contains("canary"), "{error}");
     assert_eq!((world.loads(), world.seen().len()), (2, 1));
 

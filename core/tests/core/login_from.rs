@@ -235,7 +235,7 @@ fn file_is_read_again_for_each_login() {
         let world = server();
         let client = world.client(settings);
         let error = read(&world, &client).unwrap_err();
-        assert_eq!((error.code(), error.subject()), (Code::InvalidSetting, Some(FILE)));
+        assert_eq!((error.code(), error.subject()), (Code::InvalidSetting, Some(&*format!("{field}_file {FILE}"))));
         // A changed file ends the backoff each time.
         for (content, code) in [
             ("\n", Some(Code::InvalidSetting)),

@@ -108,6 +108,10 @@ fn require_path(settings: &LoginSettings, name: &str) -> Result<Arc<str>> {
     Ok(settings.require(name)?.value.as_str().into())
 }
 
+fn require_file(settings: &LoginSettings, name: &str) -> Result<Loader> {
+    Ok(Loader::file(name, require_path(settings, name)?))
+}
+
 fn clone_credential(settings: &LoginSettings, _: &str) -> Result<Credential> {
     settings.credential.clone().ok_or_else(|| settings.missing_error("token"))
 }
@@ -139,7 +143,7 @@ fn build_role_id(settings: &LoginSettings, _: &str) -> Result<Credential> {
 
 fn build_secret_id_file(settings: &LoginSettings, mount: &str) -> Result<Credential> {
     let method = Method::AppRole { role_id: settings.require("role_id")?.secret() };
-    Credential::from_loader(mount, method, Loader::File(require_path(settings, "secret_id_file")?))
+    Credential::from_loader(mount, method, require_file(settings, "secret_id_file")?)
 }
 
 fn build_wrapped_secret_id(settings: &LoginSettings, _: &str) -> Result<Credential> {
@@ -150,7 +154,7 @@ fn build_wrapped_secret_id(settings: &LoginSettings, _: &str) -> Result<Credenti
 
 fn build_wrapped_secret_id_file(settings: &LoginSettings, mount: &str) -> Result<Credential> {
     let method = Method::AppRole { role_id: settings.require_for("role_id", "wrapped_secret_id_file")?.secret() };
-    let file = Loader::File(require_path(settings, "wrapped_secret_id_file")?);
+    let file = require_file(settings, "wrapped_secret_id_file")?;
     let role = require_role(settings).ok().map(Mount::one_name).transpose()?;
     Credential::from_source(mount, method, Source::WrappedInFile { file, role })
 }
@@ -169,7 +173,7 @@ fn build_password(settings: &LoginSettings, mount: &str) -> Result<Credential> {
 
 fn build_password_file(settings: &LoginSettings, mount: &str) -> Result<Credential> {
     let method = Method::Password { name: parse_username(settings)? };
-    Credential::from_loader(mount, method, Loader::File(require_path(settings, "password_file")?))
+    Credential::from_loader(mount, method, require_file(settings, "password_file")?)
 }
 
 fn build_jwt_file(settings: &LoginSettings, mount: &str) -> Result<Credential> {

@@ -38,7 +38,7 @@ impl Tokens {
             // The file or function hasn't been updated since the rejection, so sending its token again would only fail
             // again.
             (LoginStep::Done(grant), Some(rejected)) if grant.proof.is_same_credential(&rejected) => {
-                let error = Error::new(Code::AuthenticationFailed).about(loader.name().to_owned());
+                let error = Error::new(Code::AuthenticationFailed).about(loader.name());
                 let cause = if loader.is_token_function() { Cause::TokenFunction } else { Cause::TokenRejected };
                 Err(error.because("it still holds a token that the server rejects").caused_by(cause))
             }

@@ -1,6 +1,7 @@
 //! Tests for renewals that finish late or get no response.
 
 use super::*;
+use crate::config::Credential;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -23,7 +24,7 @@ fn grant(name: &str, seconds: u64) -> LeasedAuth {
 /// Returns the state after an AppRole login at time 0, with a 300 s lease and a 60 s renewal threshold.
 fn logged_in() -> Tokens {
     let credential = Credential::app_role("role", "secret").unwrap();
-    let mut tokens = Tokens::new(Some(credential), 60 * SECOND);
+    let mut tokens = Tokens::new(Login::from(&credential), 60 * SECOND);
     let Ok(TokenAction::Get(requester, ..)) = tokens.token_for_request(at(0), Rules::default()) else {
         panic!("expected a login")
     };

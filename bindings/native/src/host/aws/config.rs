@@ -4,6 +4,7 @@ use std::fmt;
 use std::path::PathBuf;
 use std::sync::Once;
 
+use baokit_core::config::credential_file_name;
 use baokit_core::http::Failure;
 use reqsign_core::{Env, OsEnv};
 use zeroize::Zeroizing;
@@ -23,7 +24,7 @@ pub(super) struct Config {
 impl Config {
     pub fn read() -> Result<Self, Failure> {
         let variables = variables()?;
-        let file = |variable: &str, default: &str| read_ini(variables.get(variable).map_or(default, |it| it.as_str()));
+        let file = |variable, default| read_ini(variable, variables.get(variable).map_or(default, |it| it.as_str()));
         Ok(Self {
             config: file("AWS_CONFIG_FILE", "~/.aws/config")?,
             credentials: file("AWS_SHARED_CREDENTIALS_FILE", "~/.aws/credentials")?,
@@ -136,12 +137,15 @@ fn variables() -> Result<Section, Failure> {
 }
 
 /// Reads a file. Anything but a regular file counts as empty, as in botocore.
-fn read_ini(name: &str) -> Result<Ini, Failure> {
+fn read_ini(variable: &str, name: &str) -> Result<Ini, Failure> {
     let in_home = name.strip_prefix('~').and_then(|rest| rest.strip_prefix(std::path::is_separator));
     let path = in_home.map_or_else(|| Some(PathBuf::from(name)), |rest| Some(OsEnv.home_dir()?.join(rest)));
     match path.filter(|path| path.is_file()) {
-        Some(path) => Ini::parse(&read_text(&path)?).map_err(|error| permanent(format!("{}: {error}", path.display()))),
+        Some(path) => {
+            Ini::parse(&read_text(variable, &path)?).map_err(|error| permanent(format!("{}: {error}", path.display())))
+        }
         None if name.contains(['$', '%']) || (name.starts_with('~') && in_home.is_none()) => {
+            let name = credential_file_name(variable, name);
             Err(permanent(format!("{name} doesn't exist; variables and user names in a path aren't expanded")))
         }
         None => Ok(Ini::default()),

@@ -47,8 +47,9 @@ pub(super) async fn keys(config: &Config, url: &str) -> Result<Keys, Failure> {
 }
 
 async fn authorization(config: &Config) -> Result<Option<Zeroizing<String>>, Failure> {
-    match config.variable("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE") {
-        Some(path) => read_file(path).await.map(Some),
+    const FILE: &str = "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE";
+    match config.variable(FILE) {
+        Some(path) => read_file(FILE, path).await.map(Some),
         None => Ok(config.variable("AWS_CONTAINER_AUTHORIZATION_TOKEN").map(|token| token.to_owned().into())),
     }
 }

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use baokit_core::config::credential_file_name;
 use baokit_core::http::{Failure, FailureKind};
 use baokit_core::identity::IdentityRequest;
 use bytes::Bytes;
@@ -88,19 +89,24 @@ impl FileRead for Files {
         if path == Self::GENERATED {
             return Ok(self.generated.clone().into_bytes());
         }
-        Ok(read_file(path).await.map_err(|failure| Error::config_invalid(failure.reason()))?.as_bytes().to_vec())
+        Ok(read_file("the file", path)
+            .await
+            .map_err(|failure| Error::config_invalid(failure.reason()))?
+            .as_bytes()
+            .to_vec())
     }
 }
 
-pub(super) async fn read_file(path: &str) -> Result<Zeroizing<String>, Failure> {
+pub(super) async fn read_file(setting: &'static str, path: &str) -> Result<Zeroizing<String>, Failure> {
     let path = PathBuf::from(path);
-    blocking(move || read_text(&path)).await
+    blocking(move || read_text(setting, &path)).await
 }
 
-pub(super) fn read_text(path: &Path) -> Result<Zeroizing<String>, Failure> {
+/// Reads a file that may hold a credential. An error names `setting`.
+pub(super) fn read_text(setting: &str, path: &Path) -> Result<Zeroizing<String>, Failure> {
     baokit_os::open_regular(path)
         .and_then(|file| baokit_os::read_text(file, MAX_FILE, || "it is too long".into()))
-        .map_err(|error| permanent(format!("{}: {error}", quoted(&path.to_string_lossy()))))
+        .map_err(|error| permanent(format!("{}: {error}", credential_file_name(setting, &path.to_string_lossy()))))
 }
 
 /// For profiles that assume a role or use single sign-on.

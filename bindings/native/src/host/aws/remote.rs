@@ -55,7 +55,7 @@ impl<'a> Remote<'a> {
     }
 
     pub async fn web_identity(&self, role: &str, token_file: &str, session: Option<&str>) -> Result<Keys, Failure> {
-        let token = read_file(token_file).await?;
+        let token = read_file("its token file", token_file).await?;
         if token.trim().is_empty() {
             return Err(permanent("the token file is empty"));
         }

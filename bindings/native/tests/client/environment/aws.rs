@@ -128,6 +128,19 @@ async fn each_source_is_found_and_ec2_is_the_last() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn token_in_place_of_a_path_is_not_quoted() {
+    let cloud = Cloud::start().await;
+    let ecs = format!("{}/ecs", cloud.url);
+    let role = ("AWS_ROLE_ARN", "arn:aws:iam::123456789012:role/app");
+    let container = ("AWS_CONTAINER_CREDENTIALS_FULL_URI", ecs.as_str());
+    for (file, other) in [("AWS_WEB_IDENTITY_TOKEN_FILE", role), ("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", container)]
+    {
+        let printed = cloud.log_in(&[(file, "eyJ.misplaced"), other]).await.unwrap_err();
+        assert!(printed.contains(file) && !printed.contains("misplaced"), "{printed}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn broken_identity_never_falls_back_to_the_instance() {
     let cloud = Cloud::start().await;
     let (ecs, token) = (format!("{}/ecs", cloud.url), cloud.home.file("token", "canary-bad"));
