@@ -248,7 +248,8 @@ class OkHttpTest {
         fun failure(client: Client) = assertThrows<BaokitException> { runBlocking { client.lookupSelf() } }.let { it.code to it.retryable }
         connect().use { client ->
             server.useHttps(tls.sslSocketFactory(), false)
-            server.enqueue(MockResponse().setResponseCode(400).addHeader("connection", "close").setBody("""{"errors":["bad"]}"""))
+            val rejection = MockResponse().setResponseCode(400).setBody("""{"errors":["bad"]}""")
+            server.enqueue(rejection.addHeader("content-type", "application/json").addHeader("connection", "close"))
             assertEquals("REQUEST_REJECTED" to false, failure(client))
             server.useHttps(other.sslSocketFactory(), false)
             assertEquals("TLS_FAILED" to true, failure(client))
