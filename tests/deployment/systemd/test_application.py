@@ -33,6 +33,9 @@ SuccessExitStatus=143
 NotifyAccess=all
 """
 STOP_TIMEOUT = 3
+STARTS = 30
+# systemd's own rule for /tmp, which Debian 12 turns off.
+STOCK_CLEANING = "q /tmp 1777 root root 10d\n"
 # What the manual leaves to the application. systemd's default for stopping is 90 s.
 OWN_SETTINGS = f"""[Service]
 Type=notify
@@ -126,6 +129,38 @@ def test_watchdog_is_served_across_a_restart(app: Application) -> None:
     wait_for("the new password", lambda: app.host.run("cat /run/seen") == app.password)
     time.sleep(6)
     assert app.state() == before
+
+
+@pytest.mark.parametrize("more", ["", "PrivateTmp=yes"], ids=["shared", "private"])
+def test_files_and_socket_survive_the_cleaning_of_tmp(app: Application, more: str) -> None:
+    unit = block("docs/command.md", "[Service]").replace("--watch", "--watch --file KEY=openbao+kv2://secret/app/login#password")
+    app.install(f'touch /tmp/unlocked; cp "$KEY" /run/seen; {HAPROXY}', unit, more)
+    app.host.write("/etc/tmpfiles.d/tmp.conf", STOCK_CLEANING)
+    app.host.run("systemctl start app")
+    before = app.state()
+    app.host.run("NO_FAKE_STAT=1 faketime '+11 days' systemd-tmpfiles --clean --prefix=/tmp")
+    in_unit = f"nsenter --mount --target={app.host.unit('app', 'MainPID')}"
+    assert app.host.attempt(f"{in_unit} test -e /tmp/unlocked").returncode != 0
+    assert app.host.run(f"{in_unit} sh -c 'cat /tmp/baokit-*/KEY'") == app.password
+
+    app.change_secret()
+    app.wait_until_current()
+    assert app.host.run("cat /run/seen") == app.password
+    app.host.run("timeout 30 systemctl reload app")
+    wait_for("the reload", lambda: app.host.unit("app") != "reloading")
+    assert app.state() == before
+
+
+def test_unit_starts_through_a_lagging_standby(app: Application) -> None:
+    assert app.operator.run("bao status -format=json | jq -r .version").startswith("2.6.")
+    peers = "bao operator raft list-peers -format=json | jq -r '.data.config.servers[] | select(.leader | not) | .address'"
+    standby = app.operator.run(peers).splitlines()[0].partition(":")[0]
+    app.settings["OPENBAO_URL"] = f"https://{standby}:8200"
+    # Without the mounts, the command's first request after its login looks them up.
+    app.settings.pop("TENANT_ALLOWED_MOUNTS", None)
+    app.install("systemd-notify --ready; exec sleep 600")
+    for _ in range(STARTS):
+        app.host.run("systemctl reset-failed; systemctl restart app")
 
 
 def test_rejected_login_is_not_repeated(app: Application) -> None:

@@ -123,9 +123,24 @@ fn activated_sockets_become_the_commands() {
         assert_eq!(run("$$", mode), "descriptor 3");
         assert_eq!(run("1", mode), "1\n");
     }
+    // libsystemd ignores the sockets if this variable names another process.
+    let script = r#"LISTEN_PID=$$ LISTEN_PIDFDID=7 exec "$0" run "$1" sh -c 'echo "${LISTEN_PIDFDID-unset}"'"#;
+    for (mode, id) in [("--keep-credentials", "7\n"), (FILE, "unset\n")] {
+        assert_eq!(fixture.program("sh").args(["-c", script, BINARY, mode]).finish().quiet(), id);
+    }
     fixture.file(".env", "discovery.type=x");
     let script = r#"LISTEN_PID=$$ exec "$0" run --watch --env-file=.env true"#;
     fixture.program("sh").args(["-c", script, BINARY]).finish().warning("may drop discovery.type");
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn private_folder_is_locked_against_cleaners() {
+    // This is how systemd-tmpfiles decides whether to skip a folder. The suite `systemd` runs the real one.
+    let script = r#"flock --exclusive --nonblock "$(dirname "$KEY")" true || echo locked"#;
+    let fixture = fixture();
+    let arguments = ["run", "--file=KEY=openbao+kv2://secret/app#key", "sh", "-c", script];
+    assert_eq!(fixture.run(&arguments).quiet(), "locked\n");
 }
 
 /// Runs its arguments under a seccomp filter that fails `PR_SET_CHILD_SUBREAPER` with `EINVAL`, as qemu-user does.
