@@ -4,6 +4,7 @@ mod bao_login;
 mod destination;
 pub mod mounts;
 mod own_login;
+mod target;
 pub mod token;
 
 use std::path::{Path, PathBuf};
@@ -19,6 +20,7 @@ use bao_login::BaoLogin;
 pub use bao_login::store::{Store, overriding_variables};
 pub use destination::Inherited;
 use own_login::OwnLogin;
+pub use target::Target;
 
 /// The variable with the access token for a Secrets API.
 pub const ACCESS_TOKEN: &str = "BAOKIT_ACCESS_TOKEN";

@@ -20,7 +20,7 @@ use baokit::{Client, Code, ParseOptions, SecretUri};
 use serde_json::Value;
 
 use crate::connection::token::Source;
-use crate::connection::{Options, mounts};
+use crate::connection::{Options, Target, mounts};
 use crate::environment::Environment;
 use crate::error::{Error, Result};
 use crate::transfer::interruption;
@@ -132,7 +132,7 @@ pub async fn execute(mut command: Command, options: &Options, environment: &Envi
     uris.iter().try_for_each(|uri| uri::require_stored(uri))?;
     let connection = options.connect(environment, &uris).await?;
     let client = &connection.client;
-    let target = folder::Target { settings: client.settings(), environment };
+    let target = Target { settings: client.settings(), environment };
     let command = command.resolve(client)?;
     let result = match &command {
         Command::Read(arguments) => read::execute(client, arguments).await,

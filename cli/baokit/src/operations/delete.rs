@@ -6,10 +6,11 @@ use std::time::Duration;
 use baokit::{Client, Code, Family, ReadOptions, SecretUri, Version};
 use serde_json::json;
 
-use super::folder::{self, Mode, Target};
+use super::folder::{self, Mode};
 use super::{parse, prompt};
+use crate::connection::Target;
 use crate::error::{Error, FAILURE, Result};
-use crate::shell;
+use crate::{output, shell};
 
 #[derive(Debug, clap::Args)]
 pub struct Delete {
@@ -148,6 +149,7 @@ pub async fn destroy(client: &Client, arguments: &Destroy, target: Target<'_>) -
     }
     let alternative = || Error::usage("to destroy the whole secret, name no version, and add --all");
     let (uri, versions) = &selection.split().map_err(|error| error.and(alternative()))?;
+    output::note(target.describe());
     find(client, uri, versions).await?;
     if !yes && io::stdin().is_terminal() {
         let numbers: Vec<_> = versions.iter().map(u64::to_string).collect();

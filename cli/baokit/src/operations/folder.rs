@@ -10,7 +10,6 @@ pub mod metadata;
 pub mod moving;
 pub mod purge;
 mod snapshot;
-mod target;
 
 use std::io::{self, IsTerminal};
 
@@ -18,9 +17,9 @@ use baokit::{Client, Code, SecretPrefix, SecretUri};
 use futures_util::TryStreamExt;
 
 use self::snapshot::Snapshot;
-pub use self::target::Target;
 use super::prompt;
 use crate::base::FOR_CHANGE;
+use crate::connection::Target;
 use crate::error::{Error, FAILURE, NOT_FOUND, Result};
 use crate::transfer::{Location, Stages, batch};
 use crate::{difference, output};

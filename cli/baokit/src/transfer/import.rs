@@ -10,6 +10,7 @@ use super::format::{self, Format};
 use super::location::Location;
 use super::plan::Step;
 use super::{assign, batch, decode};
+use crate::connection::Target;
 use crate::difference::{self, Difference};
 use crate::environment::Environment;
 use crate::error::{Error, Result};
@@ -55,6 +56,9 @@ pub async fn execute(arguments: Arguments, options: &connection::Options, enviro
     let connection = options.connect(environment, &[&arguments.uri]).await?;
     let client = &connection.client;
     let location = Location::parse(client, &arguments.uri)?;
+    if matches!(location, Location::Folder(_)) {
+        note(Target { settings: client.settings(), environment }.describe());
+    }
     let secrets = assign::secrets(client, &location, input, &arguments.naming).await?;
     let total = secrets.len();
     let steps = plan(client, secrets, arguments.replace).await?;

@@ -21,7 +21,11 @@ fn each_change_names_its_server_and_what_bao_would_use() {
     let url = real.server.url();
     real.put("app/db", value());
     let target = format!("baokit: server {url} (OPENBAO_URL), root namespace; BAO_ADDR is ignored\n");
+    real.fixture.file("folder.json", r#"{"db": {"password": "marker"}}"#);
     for line in [
+        "import --replace --dry-run secret/imported/ folder.json",
+        "import --replace secret/imported/ folder.json",
+        "destroy secret/imported/db 1",
         "copy -r secret/app/ secret/copy/",
         "move -r secret/copy/ secret/new/ --yes",
         "delete -r secret/new/ --yes",

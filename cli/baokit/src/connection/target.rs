@@ -2,7 +2,7 @@
 
 use baokit::{Origin, Provider, Settings, SettingsBuilder};
 
-use crate::connection::DEFAULT_ADDRESS;
+use super::DEFAULT_ADDRESS;
 use crate::environment::Environment;
 
 #[derive(Clone, Copy)]
@@ -18,6 +18,9 @@ impl Target<'_> {
 
     /// Returns a line with the address, the namespace and their variables, and the variables of `bao` that disagree.
     pub fn describe(&self) -> String {
+        if self.settings.is_via_secrets_api() {
+            return format!("Secrets API {}", self.address());
+        }
         let sources = self.settings.sources();
         let address = format!("server {}{}", self.address(), self.origin(sources.address.as_deref()));
         let namespace = match self.settings.namespace() {
