@@ -63,6 +63,8 @@ pub use self::file_name::credential_file_name;
 pub(crate) use self::file_name::redacted_path;
 #[doc(hidden)]
 pub use self::login::precedence_table;
+#[doc(hidden)]
+pub use self::lookup::VariableNames;
 pub use self::options::{MORE_OPTIONS, Options};
 pub use self::origin::{Origin, Scheme};
 pub use self::proxy::Proxy;

@@ -8,6 +8,7 @@
 
 mod cause;
 mod message;
+mod variables;
 
 use std::borrow::Cow;
 use std::fmt;
@@ -32,8 +33,7 @@ pub use cause::Cause;
 /// ```
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
-/// The advice for an argument that the client rejects itself with [`Code::RequestRejected`]. The code's own advice
-/// refers to a message from the server, and there is none.
+/// The advice for an argument that the client rejects itself with [`Code::RequestRejected`].
 pub(crate) const ARGUMENT_ADVICE: &str = "correct this argument";
 
 /// The category of an error, by who can fix it.
@@ -203,8 +203,8 @@ codes! {
     RotationFailed = "ROTATION_FAILED", Caller, 502, final, "fix the cause; then rotate again if the old value was restored, otherwise resume the rotation";
     /// The mount or secret requires a check-and-set parameter on writes.
     CasRequired = "CAS_REQUIRED", Caller, 400, final, "write with cas: 0 for a new secret, otherwise its current version";
-    /// OpenBao rejected the request as malformed.
-    RequestRejected = "REQUEST_REJECTED", Caller, 400, final, "correct the request according to OpenBao's message";
+    /// OpenBao rejected the request as malformed. The error's server messages have the reason.
+    RequestRejected = "REQUEST_REJECTED", Caller, 400, final, "correct the request";
     /// The call needs a specific node, but none was selected or it isn't one of the client's nodes.
     InvalidNode = "INVALID_NODE", Caller, 400, final, "name one of the client's nodes, as in sys().at(url)";
     /// A local failure: in the reader, writer or callback that was passed in, or in the system's random number
@@ -328,6 +328,8 @@ struct Inner {
     node: Option<String>,
     attempts: u32,
     retry_after: Option<Duration>,
+    /// When the client will send a rejected credential again. It follows the reason.
+    next_login: Option<String>,
     response: Option<Arc<RawResponse>>,
     source: Option<Failure>,
 }
@@ -407,6 +409,7 @@ impl Error {
             node: None,
             attempts: 0,
             retry_after: None,
+            next_login: None,
             response: None,
             source: None,
         }))
@@ -471,6 +474,12 @@ impl Error {
     /// Sets the delay that [`Self::retry_after`] returns.
     pub(crate) fn with_retry_after(mut self, time: Option<Duration>) -> Self {
         self.0.retry_after = time;
+        self
+    }
+
+    /// Sets the sentence that says when the client will log in again.
+    pub(crate) fn with_next_login(mut self, sentence: String) -> Self {
+        self.0.next_login = Some(sentence);
         self
     }
 
@@ -630,7 +639,11 @@ impl Error {
     /// What to do next: the [code's advice](Code::advice), unless there is more specific advice for this error's cause.
     #[must_use]
     pub fn advice(&self) -> &'static str {
-        self.0.advice.unwrap_or_else(|| cause::default_advice(self.0.code, self.0.cause, self.0.is_for_vault))
+        match self.0.advice {
+            Some(advice) => advice,
+            None if self.refers_to_server_messages() => "correct the request: server_messages() has the reason",
+            None => cause::default_advice(self.0.code, self.0.cause, self.0.is_for_vault),
+        }
     }
 
     /// The node that was contacted last, as `https://host:port`, if any.

@@ -47,3 +47,25 @@ def test_describing_settings_reads_no_files():
     with pytest.raises(baokit.CallerError) as caught:
         Client.from_env(env)
     assert caught.value.code == "INVALID_SETTING"
+
+
+def test_rejected_request_names_the_method_with_the_reason(client):
+    with pytest.raises(BaokitError, match=r"REQUEST_REJECTED.*server_messages\(\)") as caught:
+        client.request("POST", "sys/mounts/secret", {"type": "kv"})
+    assert caught.value.server_messages()
+
+
+def test_existing_destination_names_the_option(client):
+    source, destination = "openbao+kv2://secret/source", "openbao+kv2://secret/destination"
+    for uri in (source, destination):
+        client.write(uri, {"key": uri})
+    with pytest.raises(BaokitError, match="set overwrite") as caught:
+        client.copy(source, destination)
+    assert "repeat the change" not in str(caught.value)
+    assert client.copy(source, destination, overwrite=True).new_version == 2
+
+
+def test_list_names_a_missing_token_file(baokit_server):
+    with Client(url=baokit_server.url, token_file="/missing/token", allowed_mounts=["secret"]) as client:
+        with pytest.raises(BaokitError, match="/missing/token"):
+            list(client.list("openbao+kv2://secret/app/"))

@@ -28,7 +28,7 @@ const snakeCase = (name) => name.replace(/[A-Z]/g, (letter) => `_${letter.toLowe
 
 /** The JavaScript spelling of the settings, fields and methods that core's messages name. */
 const SPELLINGS = new Map(
-  [...NAMES, "customMetadata", "deleteVersionAfter", "maxVersions", "metadataCasRequired", "casRequired", "rotateWith", "fromEnv"]
+  [...NAMES, "customMetadata", "deleteVersionAfter", "maxVersions", "metadataCasRequired", "casRequired", "rotateWith", "fromEnv", "serverMessages"]
     .map((name) => [snakeCase(name), name]),
 );
 

@@ -55,7 +55,11 @@ pub enum BaokitError {
 }
 
 impl From<Error> for Failure {
-    fn from(error: Error) -> Self {
+    fn from(mut error: Error) -> Self {
+        if error.refers_to_server_messages() {
+            // It is a method in Kotlin, and a property in Swift.
+            error = error.with_advice("correct the request: serverMessages has the reason");
+        }
         Self {
             code: CodeInfo {
                 advice: error.advice().to_owned(),

@@ -8,7 +8,7 @@ use std::io;
 
 use baokit::{Cause, Code, Family};
 
-pub use self::hints::describe_connection;
+pub use self::hints::{describe_connection, variable_to_set};
 use self::message::Message;
 
 pub const FAILURE: u8 = 1;
@@ -85,6 +85,11 @@ impl Error {
         self
     }
 
+    /// Returns the message for a process that keeps running. Only that one says when it will log in again.
+    pub fn as_warning(&self) -> String {
+        join(self.messages.iter().map(Message::with_next_login))
+    }
+
     /// Returns what failed and why, without the node and the attempts, which vary when a failure repeats.
     pub fn facts(&self) -> Vec<String> {
         self.messages.iter().map(|message| message.facts.clone()).collect()
@@ -145,9 +150,13 @@ impl From<baokit::Error> for Error {
 
 impl Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let lines: Vec<_> = self.messages.iter().map(Message::to_string).collect();
-        f.write_str(&lines.join("\nbaokit: "))
+        f.write_str(&join(&self.messages))
     }
+}
+
+fn join(messages: impl IntoIterator<Item = impl Display>) -> String {
+    let lines: Vec<_> = messages.into_iter().map(|message| message.to_string()).collect();
+    lines.join("\nbaokit: ")
 }
 
 impl std::error::Error for Error {}

@@ -67,6 +67,6 @@ impl std::error::Error for Error {}
 /// Replaces the default advice where it names options of the libraries.
 impl From<baokit::Error> for Error {
     fn from(error: baokit::Error) -> Self {
-        Self::new(error.without_advice(), error.advice_with_variables())
+        Self::new(error.without_advice(), error.advice_with_variables(|name| std::env::var(name).ok()))
     }
 }

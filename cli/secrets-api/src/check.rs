@@ -102,6 +102,9 @@ pub fn describe(error: &(dyn std::error::Error + 'static)) -> String {
 
 /// Formats `error` with advice for the operator. The code's own advice tells callers to retry, which fixes no setting.
 fn for_operator(error: &Error) -> String {
+    if let Some(error) = error.core() {
+        return error.to_exit_message(|name| std::env::var(name).ok());
+    }
     let advice = match error.code() {
         Code::KeysUnreachable => {
             "check that the issuer is up, and that OIDC_ISSUER matches its tokens' iss, even in a trailing slash"
@@ -110,7 +113,7 @@ fn for_operator(error: &Error) -> String {
             "check that OpenBao is up, and that its policy grants this service the KVv2 path in SECRETS_STORE"
         }
         Code::PdpUnreachable => "check that the PDP is up, and that PDP_URL and its credential are correct",
-        _ => error.core().map_or(error.advice(), baokit::Error::advice_with_variables),
+        _ => error.advice(),
     };
     if error.has_default_advice() { error.clone().with_advice(advice).to_string() } else { error.to_string() }
 }

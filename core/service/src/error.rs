@@ -205,6 +205,7 @@ impl Error {
         };
         let advice = match self.core() {
             Some(error) if reason.is_some() && error.known_cause() == Some(Cause::CopiedApiPath) => error.advice(),
+            Some(error) if error.known_cause() == Some(Cause::DestinationExists) => error.advice(),
             // The libraries' advice also suggests KVv1, which the service doesn't read.
             _ if code == Code::Core(baokit_core::Code::SecretNotFound) => "check the path",
             _ => code.advice(),

@@ -22,7 +22,7 @@ const RENEWAL_THRESHOLD_RANGE: RangeInclusive<Duration> = Duration::ZERO..=Durat
 const MOUNTS_OPTION: &str = "allowed_mounts";
 /// The advice for a `provider` setting that no client can have.
 pub(super) const PROVIDER_ADVICE: &str = "set provider to openbao+kv2 or hashicorp+kv2";
-const NO_ENVIRONMENT_ADVICE: &str = "set it in code, or create the client with from_env, which reads the variables";
+const NO_ENVIRONMENT_ADVICE: &str = "set it in code, or create the client from the environment";
 
 /// The settings collected so far. It also remembers which variable or option set a value, so that errors and warnings
 /// can name it.
@@ -110,8 +110,8 @@ impl Draft {
         }
         let is_agent = self.urls_key.ends_with("_AGENT_ADDR") || self.urls.iter().all(|node| node.socket().is_some());
         if let Some(file) = self.login.take_cli_token_file() {
-            let reason = "it is the CLI's token file; to read the JWT from a file, set OPENBAO_TOKEN_FILE";
-            self.warn_ignored(&file.key, reason);
+            let reason = format!("it is the CLI's token file; to read the JWT from a file, set {prefix}_TOKEN_FILE");
+            self.warn_ignored(&file.key, &reason);
         }
         self.login.prefix = prefix;
         let Some((credential, ignored_token)) = self.login.resolve(is_agent)? else {

@@ -79,6 +79,36 @@ pub(super) struct Variables<'a> {
     prefixes: [&'static str; 3],
 }
 
+/// Chooses the variables that messages name. It is public for the `baokit` command, and isn't part of the stable API.
+pub struct VariableNames<'a>(Variables<'a>);
+
+impl<'a> VariableNames<'a> {
+    /// Takes the variables of a client for Vault or for OpenBao from `lookup`.
+    #[must_use]
+    pub fn new(is_for_vault: bool, lookup: &'a dyn Fn(&str) -> Option<String>) -> Self {
+        let prefixes = if is_for_vault { ["HASHICORP", "VAULT", "BAO"] } else { ["OPENBAO", "BAO", "VAULT"] };
+        Self(Variables { lookup, prefixes })
+    }
+
+    /// Returns the variable with `suffix` that the client uses, if any is set.
+    #[must_use]
+    pub fn in_use(&self, suffix: &str) -> Option<String> {
+        self.0.find_prefixed_non_empty(suffix).map(|found| found.key)
+    }
+
+    /// Returns a variable with `suffix` that has an effect: the one in use, or else one that matches the address's.
+    #[must_use]
+    pub fn to_set(&self, suffix: &str) -> String {
+        let [own, official, _] = self.0.prefixes;
+        // With a token or an AppRole, the other prefixes of `AUTH_…` are ignored. `bao` has no `BAO_TIMEOUT`.
+        if suffix.starts_with("AUTH_") || suffix == "TIMEOUT" {
+            return format!("{own}_{suffix}");
+        }
+        let prefix = if self.0.get_non_empty(&format!("{own}_URL")).is_some() { own } else { official };
+        self.in_use(suffix).unwrap_or_else(|| format!("{prefix}_{suffix}"))
+    }
+}
+
 impl Variables<'_> {
     /// Returns the first of the variables `names` that is set. See [`Setting::variables`] for their notation.
     ///
@@ -161,12 +191,9 @@ pub(super) fn read(draft: &mut Draft, lookup: Lookup<'_>) -> Result<()> {
 
 /// Does the work of [`read`], with a `lookup` that has already stripped quotes and newlines from the values.
 fn read_settings(draft: &mut Draft, lookup: Lookup<'_>) -> Result<()> {
-    let own = variable_prefix(draft.values.provider)?;
-    let prefixes = match draft.values.provider {
-        Provider::HashiCorp => [own, "VAULT", "BAO"],
-        _ => [own, "BAO", "VAULT"],
-    };
-    let variables = Variables { lookup, prefixes };
+    // Fails for a provider that has no server.
+    variable_prefix(draft.values.provider)?;
+    let VariableNames(variables) = VariableNames::new(draft.values.provider == Provider::HashiCorp, lookup);
     for setting in SETTINGS {
         (setting.read)(draft, &variables, setting)?;
     }

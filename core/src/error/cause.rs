@@ -54,6 +54,39 @@ pub enum Cause {
     RotationInterrupted,
     /// A rotation failed, and its step `undo` succeeded.
     OldValueRestored,
+    /// The destination of a copy or move has versions, and the call may not add one.
+    DestinationExists,
+}
+
+#[cfg(test)]
+impl Cause {
+    pub(super) const ALL: &[Self] = &[
+        Self::NoAddress,
+        Self::NoCredential,
+        Self::NoSecretId,
+        Self::NoMounts,
+        Self::RulePrefix,
+        Self::CopiedApiPath,
+        Self::DeniedInKv2,
+        Self::MissingInKv1,
+        Self::UnknownNamespace,
+        Self::TokenRejected,
+        Self::WrongAppRole,
+        Self::BareLoginDenial,
+        Self::TokenFunction,
+        Self::UntrustedIssuer,
+        Self::WrongHostName,
+        Self::TldWildcard,
+        Self::CertificateDates,
+        Self::ClientCertificate,
+        Self::IgnoredProxy,
+        Self::ConnectTimeout,
+        Self::ShortTimeout,
+        Self::SlowProbe,
+        Self::RotationInterrupted,
+        Self::OldValueRestored,
+        Self::DestinationExists,
+    ];
 }
 
 /// Joins the parts with the prefix of the client's variables. A client for Vault ignores most `OPENBAO_` variables.
@@ -80,7 +113,8 @@ pub(super) fn default_advice(code: Code, cause: Option<Cause>, is_for_vault: boo
             "check the path, or grant the capability in a policy, whose path must include data/ or metadata/"
         }
         (_, Some(Cause::WrongAppRole)) => {
-            "the secret ID may be expired or used up; also check the role ID, which isn't the role's name"
+            "the secret ID may be expired or used up; also check the role ID, which isn't the role's name, the auth \
+             mount and the namespace"
         }
         (_, Some(Cause::MissingInKv1)) => "check the path; for a folder use list",
         (_, Some(Cause::UnknownNamespace)) => "correct the client's namespace, or unset it",
@@ -114,6 +148,7 @@ pub(super) fn default_advice(code: Code, cause: Option<Cause>, is_for_vault: boo
         }
         (_, Some(Cause::ShortTimeout)) => "raise the timeout",
         (_, Some(Cause::RotationInterrupted)) => "finish it with rotate_applied and the URI that it was started with",
+        (_, Some(Cause::DestinationExists)) => "name another destination, or set overwrite to add a version",
         (Code::TlsFailed, _) if is_for_vault => {
             "pass a private CA as ca_path or with from_env in VAULT_CACERT, or check the certificate's names and dates"
         }
@@ -121,45 +156,5 @@ pub(super) fn default_advice(code: Code, cause: Option<Cause>, is_for_vault: boo
             "an operator must run `vault operator unseal`, or initialize a new server"
         }
         _ => code.advice(),
-    }
-}
-
-/// Returns the default advice of a program that takes its settings only from variables.
-pub(super) fn advice_with_variables(code: Code, cause: Option<Cause>, is_for_vault: bool) -> &'static str {
-    match (code, cause) {
-        (_, Some(Cause::NoCredential)) => "set one of those variables",
-        (_, Some(Cause::NoMounts)) => "list it in TENANT_ALLOWED_MOUNTS",
-        (_, Some(Cause::UnknownNamespace)) => with_prefix!(is_for_vault, "correct ", "_NAMESPACE, or unset it"),
-        (_, Some(Cause::BareLoginDenial)) => {
-            with_prefix!(is_for_vault, "check ", "_AUTH_MOUNT, and then the credential")
-        }
-        (_, Some(Cause::UntrustedIssuer)) => with_prefix!(is_for_vault, "set ", "_CACERT to your CA's file"),
-        (_, Some(Cause::WrongHostName)) => with_prefix!(
-            is_for_vault,
-            "use a name that the certificate lists, in the address or in ",
-            "_TLS_SERVER_NAME"
-        ),
-        (_, Some(Cause::ClientCertificate)) => with_prefix!(is_for_vault, "set ", "_CLIENT_CERT and ", "_CLIENT_KEY"),
-        (_, Some(Cause::IgnoredProxy)) => with_prefix!(
-            is_for_vault,
-            "check the address, and that the server is running; baokit ignores HTTPS_PROXY, so set ",
-            "_PROXY_ADDR if you need a proxy"
-        ),
-        (_, Some(Cause::ConnectTimeout)) => with_prefix!(
-            is_for_vault,
-            "check the address, DNS, and any firewall or proxy; on a slow link, raise ",
-            "_TIMEOUT"
-        ),
-        (_, Some(Cause::ShortTimeout)) => with_prefix!(is_for_vault, "raise ", "_TIMEOUT"),
-        (Code::DeadlineExceeded, None) => {
-            with_prefix!(is_for_vault, "check that the node responds, or raise ", "_TIMEOUT")
-        }
-        (Code::TlsFailed, None) => with_prefix!(
-            is_for_vault,
-            "if the CA is private, set ",
-            "_CACERT to its file; otherwise check the certificate's names and dates"
-        ),
-        (Code::MissingSetting, None | Some(Cause::NoAddress)) => "set it in the environment",
-        _ => default_advice(code, cause, is_for_vault),
     }
 }

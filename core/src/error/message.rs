@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::{Cause, Error, cause};
+use super::{Cause, Code, Error};
 
 #[doc(hidden)]
 impl Error {
@@ -18,10 +18,16 @@ impl Error {
         self.0.advice.is_none()
     }
 
-    /// Returns the advice for a program that takes its settings only from variables.
+    /// Returns `true` if the advice names [`Error::server_messages`]. A host that lacks that name must replace it.
     #[must_use]
-    pub fn advice_with_variables(&self) -> &'static str {
-        self.0.advice.unwrap_or_else(|| cause::advice_with_variables(self.0.code, self.0.cause, self.0.is_for_vault))
+    pub fn refers_to_server_messages(&self) -> bool {
+        self.has_default_advice() && self.code() == Code::RequestRejected && self.0.response.is_some()
+    }
+
+    /// Says when the client will log in again, after a rejected login. A program that is about to exit must omit it.
+    #[must_use]
+    pub fn next_login(&self) -> Option<&str> {
+        self.0.next_login.as_deref()
     }
 
     /// Returns `true` if the client's provider is HashiCorp Vault.
@@ -54,26 +60,40 @@ impl Error {
         Some(text)
     }
 
-    /// Returns the message without the advice.
+    /// Returns the message without the advice and the [next login](Self::next_login).
     #[must_use]
     pub fn without_advice(&self) -> String {
-        match self.body().as_str() {
+        match self.body(None).as_str() {
             "" => self.code().to_string(),
             body => format!("{}: {body}", self.code()),
         }
+    }
+
+    /// Returns the last message of a program that takes its settings from the variables in `lookup`.
+    #[must_use]
+    pub fn to_exit_message(&self, lookup: impl Fn(&str) -> Option<String>) -> String {
+        self.message(None, &self.advice_with_variables(lookup))
     }
 
     /// Returns the message for a warning. Hosts can't adapt those, and the command's users have written no function.
     pub(crate) fn to_warning(&self) -> String {
         match self.0.cause {
             Some(Cause::TokenFunction) => self.clone().about("the token's source").to_string(),
+            _ if self.refers_to_server_messages() => self.message(None, self.code().advice()),
             _ => self.to_string(),
         }
     }
 
+    fn message(&self, next_login: Option<&str>, advice: &str) -> String {
+        let body = self.body(next_login);
+        let separator = if body.is_empty() { "" } else { "; " };
+        format!("{}: {body}{separator}{advice}", self.code())
+    }
+
     /// Returns what is between the code and the advice.
-    fn body(&self) -> String {
+    fn body(&self, next_login: Option<&str>) -> String {
         let mut body = self.details().unwrap_or_default();
+        body.extend(next_login.map(|next_login| format!("; {next_login}")));
         body.extend(self.hint().map(|hint| format!("; {hint}")));
         body.extend(self.node_and_attempts().map(|node| format!(" ({node})")));
         body
@@ -82,8 +102,6 @@ impl Error {
 
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let body = self.body();
-        let separator = if body.is_empty() { "" } else { "; " };
-        write!(f, "{}: {body}{separator}{}", self.code(), self.advice())
+        f.write_str(&self.message(self.next_login(), self.advice()))
     }
 }

@@ -202,17 +202,15 @@ impl LoginBackoff {
         let wait = self.next_attempt.saturating_sub(now);
         // Round up, so that a caller that waits this long doesn't come too early.
         let seconds = wait.as_secs() + u64::from(wait.subsec_nanos() > 0);
-        let may_be_locked_out = self.has_lockout && refusal.is_forbidden;
-        let lockout = if refusal.is_counted {
-            ", to avoid a lockout"
-        } else if may_be_locked_out {
-            "; this may be a lockout after failed logins by any client: see sys/locked-users"
-        } else {
-            ""
-        };
+        let purpose = if refusal.is_counted { ", to avoid a lockout" } else { "" };
+        let error = error.with_next_login(format!("the next login attempt is in {seconds} s{purpose}"));
+        let error = error.with_retry_after(Some(wait));
+        if !self.has_lockout || !refusal.is_forbidden || refusal.is_counted {
+            return error;
+        }
         let reason = error.reason().unwrap_or_default();
-        let reason = format!("{reason}; the next login attempt is in {seconds} s{lockout}");
-        error.because(reason).with_retry_after(Some(wait))
+        let reason = format!("{reason}; this may be a lockout after failed logins by any client: see sys/locked-users");
+        error.because(reason)
     }
 }
 

@@ -112,8 +112,7 @@ async fn probe(client: &Client, node: &Origin) -> Node {
             let is_tls_refused = error.code() == Code::TlsFailed;
             // The finding has its own fix, which takes the place of guesses.
             let is_guess = error.has_default_advice() && error.known_cause().is_none();
-            let advice = error.advice_with_variables();
-            let error = if is_guess { error.without_advice() } else { error.with_advice(advice).to_string() };
+            let error = if is_guess { error.without_advice() } else { message(&error) };
             Node { url, is_tls_refused, error, ..Node::default() }
         }
     }
@@ -141,7 +140,7 @@ impl Collector<'_> {
         self.facts.has_no_leader |= error.code() == Code::NoLeader;
         if error.code() == Code::ServerError && error.server_messages().expose().to_string().contains("internal error")
         {
-            self.facts.internal_errors.push(error.to_string());
+            self.facts.internal_errors.push(message(error));
         }
         // Each such request is retried until its timeout, and the second shows that it isn't about one endpoint.
         let is_down = self.facts.internal_errors.len() > 1
@@ -149,7 +148,7 @@ impl Collector<'_> {
             || matches!(error.code(), Code::NoLeader | Code::ServerSealed | Code::AuthenticationFailed);
         let more = if is_down { " and all remaining checks" } else { "" };
         self.is_down |= is_down;
-        self.not_checked(&format!("{what}{more}"), error.to_string());
+        self.not_checked(&format!("{what}{more}"), message(error));
     }
 
     async fn fetch<T>(
@@ -375,4 +374,9 @@ async fn data<T: DeserializeOwned>(client: &Client, path: &str) -> Result<T> {
     let response = client.request("GET", path, None).await?;
     let data = response.expose().get("data").unwrap_or(&Value::Null);
     T::deserialize(data).map_err(|_| Error::new(Code::MalformedAnswer).because("its fields don't match OpenBao's"))
+}
+
+/// Returns an error's message for the report, whose reader configures the client with variables.
+fn message(error: &Error) -> String {
+    error.to_exit_message(|name| std::env::var(name).ok())
 }

@@ -47,6 +47,8 @@ fn certificate_problem(error: &rustls::Error) -> Option<Cause> {
     let rustls::Error::InvalidCertificate(problem) = error else { return None };
     match problem {
         Problem::UnknownIssuer => Some(Cause::UntrustedIssuer),
+        // A self-signed certificate is usually marked as a CA. rustls has no variant for this error of webpki.
+        Problem::Other(other) if format!("{other:?}").contains("CaUsedAsEndEntity") => Some(Cause::UntrustedIssuer),
         Problem::NotValidForName | Problem::NotValidForNameContext { .. } => Some(Cause::WrongHostName),
         Problem::Expired | Problem::ExpiredContext { .. } => Some(Cause::CertificateDates),
         Problem::NotValidYet | Problem::NotValidYetContext { .. } => Some(Cause::CertificateDates),

@@ -1,9 +1,12 @@
 //! The command's own advice for a client's error. The client's default advice names the options of the libraries.
 
+use std::collections::BTreeMap;
+use std::ffi::OsStr;
 use std::io::{self, IsTerminal};
 use std::sync::OnceLock;
 
-use baokit::{Cause, Code};
+use baokit::config::VariableNames;
+use baokit::{Cause, Code, Provider};
 
 use crate::connection::DEFAULT_ADDRESS;
 use crate::environment::Environment;
@@ -13,28 +16,29 @@ static CONTEXT: OnceLock<Context> = OnceLock::new();
 
 /// What the hints need to know about the connection.
 struct Context {
-    /// The names of the variables that are set.
-    variables: Vec<String>,
+    /// The variables that are set. Their values may be secret, so they only show whether they are empty.
+    variables: BTreeMap<String, &'static str>,
     is_via_secrets_api: bool,
 }
 
 /// Lets later hints name the variables that are in use.
 pub fn describe_connection(environment: &Environment, is_via_secrets_api: bool) {
-    let variables = environment.iter().filter(|(_, value)| !value.is_empty());
-    let variables = variables.map(|(name, _)| name.to_string_lossy().into_owned()).collect();
+    let mask = |value: &OsStr| if value.is_empty() { "" } else { "*" };
+    let variables =
+        environment.iter().map(|(name, value)| (name.to_string_lossy().into_owned(), mask(value))).collect();
     CONTEXT.get_or_init(|| Context { variables, is_via_secrets_api });
 }
 
 /// Returns at most two hints, the likeliest first.
 pub(super) fn of(error: &baokit::Error) -> Vec<String> {
     let advice = if error.has_default_advice() { own_advice(error) } else { None };
-    let advice = advice.unwrap_or_else(|| vec![error.advice_with_variables().to_owned()]);
+    let advice = advice.unwrap_or_else(|| vec![error.advice_with_variables(lookup)]);
     error.hint().map(str::to_owned).into_iter().chain(advice).take(2).collect()
 }
 
 /// Returns `None` if the advice with variables suits the command.
 fn own_advice(error: &baokit::Error) -> Option<Vec<String>> {
-    let variable = |suffix| variable_to_set(error, suffix);
+    let names = VariableNames::new(error.is_for_vault(), &lookup);
     // A Secrets API neither lists mounts nor describes its caller.
     let is_direct = !CONTEXT.get().is_some_and(|context| context.is_via_secrets_api);
     let hint = match (error.code(), error.known_cause()) {
@@ -45,32 +49,19 @@ fn own_advice(error: &baokit::Error) -> Option<Vec<String>> {
         (Code::PermissionDenied, None | Some(Cause::DeniedInKv2)) if is_direct => {
             return Some(vec![error.advice().to_owned(), "`baokit whoami` shows the token's policies".to_owned()]);
         }
-        (Code::AuthenticationFailed, Some(Cause::TokenRejected | Cause::TokenFunction)) => replace_token(error),
-        (Code::ServerUnreachable, _) if is_direct && uses_default_address(error) => {
-            format!("this is the default address: set {} to your server's", variable("ADDR"))
+        (Code::AuthenticationFailed, Some(Cause::TokenRejected | Cause::TokenFunction)) => replace_token(&names),
+        (Code::ServerUnreachable, _) if is_direct && uses_default_address(error, &names) => {
+            format!("this is the default address: set {} to your server's", names.to_set("ADDR"))
         }
-        (_, Some(Cause::NoSecretId)) => {
-            format!("set it, or for a role without secret IDs set {}=approle", variable("AUTH_METHOD"))
+        (_, Some(Cause::DestinationExists)) => {
+            "name another destination, or add --overwrite to add a version".to_owned()
         }
-        (_, Some(Cause::BareLoginDenial)) => format!("check {}, and then the credential", variable("AUTH_MOUNT")),
-        (_, Some(Cause::UnknownNamespace)) => format!("correct {}, or unset it", variable("NAMESPACE")),
-        (_, Some(Cause::UntrustedIssuer)) => format!("set {} to your CA's file", variable("CACERT")),
-        (_, Some(Cause::WrongHostName)) => {
-            format!("use a name that the certificate lists, in the address or in {}", variable("TLS_SERVER_NAME"))
-        }
-        (_, Some(Cause::ClientCertificate)) => {
-            format!("set {} and {}", variable("CLIENT_CERT"), variable("CLIENT_KEY"))
-        }
-        (_, Some(Cause::IgnoredProxy)) => {
-            let proxy = format!("baokit ignores HTTPS_PROXY, so set {} if you need a proxy", variable("PROXY_ADDR"));
-            return Some(vec![error.code().advice().to_owned(), proxy]);
+        _ if error.refers_to_server_messages() && is_direct => {
+            let tool = if error.is_for_vault() { "vault" } else { "bao" };
+            format!("correct the request: `{tool}` shows the server's reason if you repeat it there")
         }
         (_, Some(Cause::RotationInterrupted)) => {
             "finish it with `rotate --apply` and the path that it was started with".to_owned()
-        }
-        (Code::TlsFailed, None) => {
-            let ca = format!("if the CA is private, set {} to its file", variable("CACERT"));
-            return Some(vec![ca, "check the certificate's names and dates".to_owned()]);
         }
         (Code::SecretNotFound, None | Some(Cause::MissingInKv1)) => match parent_folder(error) {
             Some(folder) => format!("check the path: `baokit list {folder}` shows the names"),
@@ -96,30 +87,26 @@ fn own_advice(error: &baokit::Error) -> Option<Vec<String>> {
     Some(vec![hint])
 }
 
-fn uses_default_address(error: &baokit::Error) -> bool {
-    let is_set = |suffix| variable_in_use(error, suffix).is_some();
-    error.node() == Some(DEFAULT_ADDRESS) && !["URL", "ADDR", "AGENT_ADDR"].into_iter().any(is_set)
+fn uses_default_address(error: &baokit::Error, names: &VariableNames<'_>) -> bool {
+    error.node() == Some(DEFAULT_ADDRESS) && ["URL", "AGENT_ADDR"].into_iter().all(|it| names.in_use(it).is_none())
 }
 
-fn replace_token(error: &baokit::Error) -> String {
-    match (variable_in_use(error, "TOKEN"), variable_in_use(error, "TOKEN_FILE")) {
+fn replace_token(names: &VariableNames<'_>) -> String {
+    match (names.in_use("TOKEN"), names.in_use("TOKEN_FILE")) {
         (Some(name), _) => format!("replace the token in {name}, or unset it and run `baokit login`"),
         (None, Some(name)) => format!("put a new token into the file that {name} names"),
         (None, None) => "run `baokit login`".to_owned(),
     }
 }
 
-/// Returns the variable from which the client takes a setting, if any is set.
-fn variable_in_use(error: &baokit::Error, suffix: &str) -> Option<String> {
-    let prefixes = if error.is_for_vault() { ["HASHICORP", "VAULT", "BAO"] } else { ["OPENBAO", "BAO", "VAULT"] };
-    let set = &CONTEXT.get()?.variables;
-    prefixes.into_iter().map(|prefix| format!("{prefix}_{suffix}")).find(|name| set.contains(name))
+/// Returns the [masked](Context::variables) value of a variable.
+fn lookup(name: &str) -> Option<String> {
+    CONTEXT.get()?.variables.get(name).map(|masked| (*masked).to_owned())
 }
 
-/// Returns the variable in use, since it may hide others, or else the one that `bao` or `vault` reads.
-fn variable_to_set(error: &baokit::Error, suffix: &str) -> String {
-    let prefix = if error.is_for_vault() { "VAULT" } else { "BAO" };
-    variable_in_use(error, suffix).unwrap_or_else(|| format!("{prefix}_{suffix}"))
+/// Returns the variable with `suffix` that has an effect on a client of `provider`.
+pub fn variable_to_set(provider: Provider, suffix: &str) -> String {
+    VariableNames::new(provider == Provider::HashiCorp, &lookup).to_set(suffix)
 }
 
 /// Returns the error's secret as an argument.

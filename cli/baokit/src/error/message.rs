@@ -8,7 +8,7 @@ use baokit::Cause;
 use super::hints;
 use crate::output::{self, Label, printable_lines};
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Message {
     /// What failed, and why. The command's own errors also have their advice here.
     pub facts: String,
@@ -16,13 +16,21 @@ pub(super) struct Message {
     pub hints: Vec<String>,
     /// The node and the number of attempts.
     node: Option<String>,
+    /// When the client would log in again, after a rejected login.
+    next_login: Option<String>,
     /// Whether the facts are only a code.
     is_bare: bool,
 }
 
 impl Message {
     pub fn new(facts: String) -> Self {
-        Self { facts, hints: Vec::new(), node: None, is_bare: false }
+        Self { facts, hints: Vec::new(), node: None, next_login: None, is_bare: false }
+    }
+
+    pub fn with_next_login(&self) -> Self {
+        let mut message = self.clone();
+        message.facts.extend(self.next_login.as_ref().map(|next_login| format!("; {next_login}")));
+        message
     }
 
     pub fn print(&self) {
@@ -49,6 +57,7 @@ impl From<baokit::Error> for Message {
             facts: details.map_or_else(|| error.code().to_string(), |details| format!("{}: {details}", error.code())),
             hints: hints::of(&error),
             node: error.node_and_attempts(),
+            next_login: error.next_login().map(str::to_owned),
         }
     }
 }

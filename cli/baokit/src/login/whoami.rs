@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use baokit::{Client, Provider, Settings};
+use baokit::{Client, Settings};
 use serde_json::{Value, json};
 
 use super::expiry;
 use crate::connection::{Options, Store, overriding_variables};
 use crate::environment::Environment;
-use crate::error::{Error, Result};
+use crate::error::{Error, Result, variable_to_set};
 use crate::output;
 
 pub async fn execute(is_json: bool, options: &Options, environment: &Environment) -> Result<()> {
@@ -53,7 +53,7 @@ pub async fn execute(is_json: bool, options: &Options, environment: &Environment
 fn note_other_namespace(settings: &Settings, of_token: &str) {
     let of_client = settings.namespace().unwrap_or_default();
     if !format!("{of_client}/").starts_with(of_token) {
-        let variable = if settings.provider() == Provider::HashiCorp { "VAULT_NAMESPACE" } else { "OPENBAO_NAMESPACE" };
+        let variable = variable_to_set(settings.provider(), "NAMESPACE");
         let of_token = output::printable(of_token);
         output::note(format_args!("requests go to another namespace than the token's: set {variable}={of_token}"));
     }

@@ -12,7 +12,7 @@ pub struct Failures(BTreeSet<Cause>);
 enum Cause {
     /// Its message varies between attempts.
     Outage,
-    /// It fails every reference, and its message counts down to the next login attempt.
+    /// It fails every reference.
     RejectedLogin,
     Other(Vec<String>),
 }
@@ -24,7 +24,7 @@ impl Failures {
         for error in errors {
             let cause = Cause::of(error);
             if self.0.insert(cause.clone()) && !previous.contains(&cause) {
-                log::warn!("the command keeps its previous values: {error}");
+                log::warn!("the command keeps its previous values: {}", error.as_warning());
             }
         }
     }

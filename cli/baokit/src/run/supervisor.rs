@@ -104,7 +104,7 @@ impl Supervisor<'_> {
                 exit = self.process.interruption() => return Ok(exit),
             };
             if let Err(error) = passed {
-                log::warn!("the command keeps its previous token: {error}");
+                log::warn!("the command keeps its previous token: {}", error.as_warning());
             }
             // Leases with the same TTL are replaced together, and need only one restart.
             if let Some(sources) = &mut self.sources {
@@ -140,7 +140,7 @@ impl Supervisor<'_> {
                 Some(Update::Expired(error)) if self.policy.exits_on_failure => return Err(error),
                 // It couldn't be restarted, and may work without the credential.
                 Some(Update::Expired(error)) => {
-                    log::warn!("the command keeps running until there is a replacement: {error}")
+                    log::warn!("the command keeps running until there is a replacement: {}", error.as_warning())
                 }
                 None => {}
             }

@@ -1,10 +1,11 @@
 //! Habits from `bao`, and messages that name their cause.
 
 use std::path::Path;
+use std::process::Command;
 
 use serde_json::{Value, json};
 
-use crate::support::{BINARY, Fixture, Launch, Real};
+use crate::support::{BINARY, Fixture, Launch, Real, mock};
 
 #[test]
 fn stale_token_names_its_variable() {
@@ -43,8 +44,8 @@ fn whoami_explains_denials_in_another_namespace() {
     let created = real.post("acme/auth/token/create", json!({"policies": ["default"]}));
     let mut whoami = real.command(&["whoami"]);
     whoami.env("BAO_TOKEN", created["auth"]["client_token"].as_str().unwrap());
-    whoami.finish().failure(0, "set OPENBAO_NAMESPACE=acme/");
-    whoami.env("OPENBAO_NAMESPACE", "acme/").finish().quiet();
+    whoami.finish().failure(0, "set BAO_NAMESPACE=acme/");
+    whoami.env("BAO_NAMESPACE", "acme/").finish().quiet();
     real.command(&["list"]).env("BAO_NAMESPACE", "acne").finish().failure(1, "correct BAO_NAMESPACE");
 }
 
@@ -65,6 +66,60 @@ fn missing_secret_and_denial_name_the_namespace() {
     in_acme(&["read", "team/app"]).env("BAO_TOKEN", token).finish().failure(4, "client namespace acme");
 }
 
+/// Returns a command that lists the mounts with an AppRole, whose variables have `prefix`.
+fn with_approle(real: &Real, prefix: &str, [role_id, secret_id]: [&str; 2]) -> Command {
+    let mut command = real.command(&["list"]);
+    command
+        .env_remove("BAO_TOKEN")
+        .env(format!("{prefix}_ROLE_ID"), role_id)
+        .env(format!("{prefix}_SECRET_ID"), secret_id);
+    command
+}
+
+#[test]
+fn auth_mount_is_set_with_a_variable_that_works() {
+    let real = Real::new();
+    real.post("sys/auth/team", json!({"type": "approle"}));
+    real.post("auth/team/role/app", json!({}));
+    real.post("auth/team/role/app/role-id", json!({"role_id": "role"}));
+    real.post("auth/team/role/app/custom-secret-id", json!({"secret_id": "id"}));
+    for prefix in ["OPENBAO", "BAO", "VAULT"] {
+        let mut command = with_approle(&real, prefix, ["role", "id"]);
+        let message = command.finish().failure(4, "_AUTH_MOUNT");
+        let variable = message.split([' ', ',']).find(|word| word.ends_with("_AUTH_MOUNT")).unwrap();
+        command.env(variable, "team").finish().success();
+    }
+}
+
+#[test]
+fn command_that_exits_promises_no_login_attempt() {
+    let real = Real::new();
+    real.post("sys/auth/approle", json!({"type": "approle"}));
+    let message = with_approle(&real, "BAO", ["role", "wrong"]).finish().failure(4, "the auth mount and the namespace");
+    assert!(!message.contains("next login"), "{message}");
+}
+
+#[test]
+fn existing_destination_names_the_flag() {
+    let fixture = Fixture::new();
+    fixture.put("new", json!({"key": "old"}));
+    for command in ["copy", "move"] {
+        fixture.put("app", json!({"key": command}));
+        let message = fixture.run(&[command, "secret/app", "secret/new"]).failure(1, "--overwrite");
+        assert!(!message.contains("repeat the change"), "{message}");
+        fixture.run(&[command, "secret/app", "secret/new", "--overwrite"]).success();
+        assert_eq!(fixture.get("new"), json!({"key": command}));
+    }
+}
+
+#[test]
+fn rejected_request_says_where_to_find_the_reason() {
+    let fixture = Fixture::new();
+    let url = mock(|_| Some((400, json!({"errors": ["hunter2"]}))));
+    let message = fixture.command(&["read", "secret/app"]).env("BAO_ADDR", url).finish().failure(2, "`bao` shows");
+    assert!(!message.contains("hunter2") && !message.contains("server_messages"), "{message}");
+}
+
 #[test]
 fn invalid_json_names_its_line() {
     let fixture = Fixture::new();
@@ -82,7 +137,7 @@ fn version_may_be_in_the_uri() {
     fixture.run(&["destroy", "secret/app"]).failure(2, "?version=N");
     fixture.run(&["destroy", "secret/app?version=1", "2"]).failure(2, "?version=N");
     assert_eq!(fixture.get("app"), json!({"key": "one"}));
-    fixture.run(&["destroy", "secret/app?version=1"]).quiet();
+    fixture.run(&["destroy", "secret/app?version=1"]).success();
     assert_eq!(fixture.get("app"), Value::Null);
 }
 

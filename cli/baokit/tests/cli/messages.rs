@@ -64,7 +64,7 @@ const ERRORS: &[(&str, &str, &str)] = &[
     (
         "a role ID alone",
         "BAO_TOKEN= BAO_ROLE_ID=open baokit read secret/app/api",
-        "BAO_TOKEN= BAO_ROLE_ID=open BAO_AUTH_METHOD=approle baokit read secret/app/api",
+        "BAO_TOKEN= BAO_ROLE_ID=open OPENBAO_AUTH_METHOD=approle baokit read secret/app/api",
     ),
     (
         "a wrong secret ID",

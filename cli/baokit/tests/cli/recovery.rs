@@ -125,4 +125,5 @@ fn rejected_login_causes_one_warning() {
     process.signal(Signal::TERM);
     let warnings = process.wait().stderr;
     assert_eq!(warnings.matches("previous values").count(), 1, "{warnings}");
+    assert!(warnings.contains("the next login attempt is in"), "{warnings}");
 }

@@ -10,6 +10,7 @@ use serde::Serialize;
 use super::backend::Backend;
 use super::secrets_api::SecretsApiBackend;
 use super::{Client, Operation};
+use crate::call::kv2::SecretLocation;
 use crate::call::kv2::list::{self, Entry, Folder, Item, Items, ListDetail, PageSize};
 use crate::call::{Call, approval};
 use crate::error::{Code, Result};
@@ -274,6 +275,12 @@ pub struct Scan {
     pub is_complete: bool,
 }
 
+/// Returns `true` if an error's `subject` is a lookup of the mount of `at`, or a path in that mount.
+fn is_about_mount(subject: &str, at: SecretLocation<'_>) -> bool {
+    let (mount, _) = at.parts();
+    subject.starts_with("sys/") || subject.strip_prefix(mount).is_some_and(|rest| rest.starts_with('/'))
+}
+
 impl<H: Host> Operation<'_, H> {
     /// Sends a list request after checking that the mount is KVv2: a response from another engine or mount would look
     /// the same.
@@ -296,6 +303,8 @@ impl<H: Host> Operation<'_, H> {
                 Err(denied) if denied.code() == Code::PermissionDenied => Err(denied),
                 _ => Err(error),
             },
+            // The caller didn't ask for the check's requests. But a failed login keeps its subject, such as a file.
+            Err(error) if error.subject().is_some_and(|subject| !is_about_mount(subject, at)) => Err(error),
             Err(error) => Err(error.about(at.key())),
         }
     }

@@ -10,7 +10,7 @@ use super::{Change, Copied, CopyOptions, Created, Operation, ReadOptions, Search
 use crate::call::kv2::SecretLocation;
 use crate::call::metadata::Metadata;
 use crate::call::{Call, Observation, secrets_api as api};
-use crate::error::{Code, Error, Result};
+use crate::error::{Cause, Code, Error, Result};
 use crate::host::Host;
 use crate::route::Route;
 use crate::secret::{Secret, SecretValue};
@@ -169,7 +169,10 @@ impl<H: Host> SecretsApiBackend<'_, H> {
         }
         let revision = self.0.with_session(|session| session.seen.revision());
         let call = api::copy_or_move(endpoint, from.as_str(), to.as_str(), options.overwrite)?;
-        let (old_version, new_version) = self.send(to.as_str(), call).await?;
+        let (old_version, new_version) = self.send(to.as_str(), call).await.map_err(|error| {
+            let may_exist = error.code() == Code::CasConflict && !options.overwrite;
+            if may_exist { error.caused_by(Cause::DestinationExists) } else { error }
+        })?;
         self.record_version(to, new_version, revision);
         let source_version = from.version().map_or(0, u64::from);
         Ok(Copied { source_version, old_version, new_version, created: None, older: Vec::new() })

@@ -13,7 +13,7 @@ use super::write::WriteKind;
 use super::{Client, Operation};
 use crate::call::Observation;
 use crate::call::kv2::{SecretLocation, VersionChange, VersionState};
-use crate::error::{Code, Error, Result};
+use crate::error::{Cause, Code, Error, Result};
 use crate::host::{Host, Notice};
 use crate::operation::progress::Progress;
 use crate::rules::Rule;
@@ -391,7 +391,9 @@ impl<H: Host> Operation<'_, H> {
             let written = self.write(SecretLocation::from_uri(to), &data, Some(cas)).await.map_err(explain);
             let written = written.map_err(|error| match error.code() {
                 _ if !is_first => error.about(format!("{to}, which has the older copies up to version {new_version}")),
-                Code::CasConflict => error.because("the destination already has versions; overwrite adds one"),
+                Code::CasConflict => {
+                    error.because("the destination already has versions").caused_by(Cause::DestinationExists)
+                }
                 _ => error,
             })?;
             new_version = written.version();
