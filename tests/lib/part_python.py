@@ -19,7 +19,7 @@ FACE = ROOT / "python"
 VERSIONS = ("3.10", "3.11", "3.12", "3.13", "3.14")
 INSTALL_LIMIT = 300
 SUITE_LIMIT = 900
-OPERATIONS = [f"tests/test_{name}.py" for name in ("flow", "operations", "sys")]
+OPERATIONS = [f"tests/test_{name}.py" for name in ("flow", "operations", "sys", "frames")]
 _ONE_AT_A_TIME, _installed = threading.Lock(), []
 
 

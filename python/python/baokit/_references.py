@@ -117,5 +117,5 @@ def _combine(failures: dict[Slot, BaokitError]) -> BaokitError:
     combined: BaokitError = make(message, first.code, slot.name, first.node, first.tries, None, first.advice, first.approval)
     # A caller that falls back to defaults must not miss a denial or an outage among the failures.
     combined.is_not_found = all(error.is_not_found for error in failures.values())
-    combined.server_status = first.server_status
+    combined.server_status, combined.retryable = first.server_status, first.retryable
     return combined
