@@ -9,6 +9,7 @@ use serde_json::json;
 
 use super::input::Input;
 use super::{Format, folder, parse};
+use crate::connection::Target;
 use crate::error::{Error, Result};
 use crate::transfer::{members, without_own_envelope};
 use crate::{difference, output, shell};
@@ -109,7 +110,7 @@ pub async fn patch(client: &Client, Update { target, cas }: &Update) -> Result<(
     format.print(&json!(change), &wrote(change.new_version))
 }
 
-pub async fn copy(client: &Client, arguments: &Transfer, target: folder::Target<'_>) -> Result<()> {
+pub async fn copy(client: &Client, arguments: &Transfer, target: Target<'_>) -> Result<()> {
     if arguments.folder.recursive {
         let mode = folder::Mode::new(target, arguments.folder.dry_run, true);
         return folder::copy::copy(client, arguments, mode).await;
@@ -118,12 +119,7 @@ pub async fn copy(client: &Client, arguments: &Transfer, target: folder::Target<
     arguments.format.print(&json!(copied), &wrote(copied.new_version))
 }
 
-pub async fn move_to(
-    client: &Client,
-    arguments: &Transfer,
-    target: folder::Target<'_>,
-    is_confirmed: bool,
-) -> Result<()> {
+pub async fn move_to(client: &Client, arguments: &Transfer, target: Target<'_>, is_confirmed: bool) -> Result<()> {
     if arguments.folder.recursive {
         let mode = folder::Mode::new(target, arguments.folder.dry_run, is_confirmed);
         return folder::moving::move_to(client, arguments, mode).await;

@@ -157,7 +157,7 @@ fn reject_obsolete_files(variables: &Section) -> Result<(), Failure> {
         return Err(permanent("AWS_CREDENTIAL_FILE isn't supported; move its keys to a profile"));
     }
     for path in get(&[variables], "BOTO_CONFIG").map_or(vec!["/etc/boto.cfg", "~/.boto"], |path| vec![path]) {
-        if get(&read_ini(path)?.find(|header| header == "Credentials"), "aws_access_key_id").is_some() {
+        if get(&read_ini("BOTO_CONFIG", path)?.find(|header| header == "Credentials"), "aws_access_key_id").is_some() {
             return Err(permanent(format!("{path}: files of boto 2 aren't supported; move its keys to a profile")));
         }
     }

@@ -16,7 +16,6 @@ use sha1::Sha1;
 use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
 
-use super::config::quoted;
 use super::{about, blocking, permanent};
 use crate::host::{identity, read_body};
 
