@@ -20,7 +20,9 @@ import array, os, signal, socket, sys, time
 def notify(text, *descriptors):
     address = os.environ["NOTIFY_SOCKET"].replace("@", "\0", 1)
     rights = [(socket.SOL_SOCKET, socket.SCM_RIGHTS, array.array("i", descriptors))] if descriptors else []
-    socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM).sendmsg([text.encode()], rights, 0, address)
+    # The finalizer of an unclosed socket can run a signal's handler, and then discards its SystemExit.
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as sender:
+        sender.sendmsg([text.encode()], rights, 0, address)
 def idle():
     # If a signal arrives just before a sleep begins, Python runs its handler only after that sleep.
     for _ in range(1200):
