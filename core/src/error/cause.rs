@@ -113,8 +113,8 @@ pub(super) fn default_advice(code: Code, cause: Option<Cause>, is_for_vault: boo
             "check the path, or grant the capability in a policy, whose path must include data/ or metadata/"
         }
         (_, Some(Cause::WrongAppRole)) => {
-            "the secret ID may be expired or used up; also check the role ID, which isn't the role's name, the auth \
-             mount and the namespace"
+            "the secret ID may be expired or used up; also check the role ID (not the role's name), the auth mount and \
+             the namespace"
         }
         (_, Some(Cause::MissingInKv1)) => "check the path; for a folder use list",
         (_, Some(Cause::UnknownNamespace)) => "correct the client's namespace, or unset it",

@@ -48,8 +48,8 @@ fn token_path_replaces_the_default_file() {
     assert_eq!(read_without_token(&fixture).env("BAO_TOKEN_PATH", path).finish().success(), "value");
 
     fixture.file(".vault-token", "root");
-    let outcome = read_without_token(&fixture).env("BAO_TOKEN_PATH", "missing").finish();
-    assert!(!outcome.status.success() && outcome.stderr.contains("missing"), "{outcome:?}");
+    let outcome = read_without_token(&fixture).env("BAO_TOKEN_PATH", "./missing").finish();
+    assert!(!outcome.status.success() && outcome.stderr.contains("BAO_TOKEN_PATH ./missing"), "{outcome:?}");
 }
 
 #[test]

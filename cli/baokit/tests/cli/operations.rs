@@ -307,7 +307,8 @@ fn destroy_prompts_on_a_terminal() {
         assert_eq!(terminal.wait().status.success(), is_destroyed);
         assert_eq!(fixture.get("app/db").is_null(), is_destroyed);
     }
-    assert_eq!(fixture.command(&["destroy", SECRET, "1", "--yes"]).on_terminal().wait().success(), "");
+    let printed = fixture.command(&["destroy", SECRET, "1", "--yes"]).on_terminal().wait().success();
+    assert!(printed.starts_with("baokit: server ") && printed.lines().count() == 1, "{printed}");
 }
 
 #[test]
