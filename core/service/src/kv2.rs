@@ -15,7 +15,7 @@ use baokit_core::{
 use serde_json::{Value, json};
 
 pub(crate) use self::owner::{Lookup, attributes};
-pub(crate) use self::transfer::{Transferred, copy, finish_move};
+pub(crate) use self::transfer::{Transfer, Transferred, copy, finish_move};
 use crate::caller::{Caller, SenderKey};
 use crate::error::{Code, Error, Result};
 use crate::operation::{Operation, Outcome};

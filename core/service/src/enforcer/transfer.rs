@@ -10,7 +10,7 @@ use super::{Enforcer, Permit, Who};
 use crate::audit::{Kind, KvVersion};
 use crate::caller::traced;
 use crate::error::{Code, Error, Result};
-use crate::kv2::{self, OnBehalfOf, Transferred};
+use crate::kv2::{self, OnBehalfOf, Transfer, Transferred};
 use crate::operation::Outcome;
 use crate::policy::{self, Store};
 use crate::purpose::Purpose;
@@ -121,6 +121,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         self.verify_mount(from, source).await?;
         self.verify_mount(to, destination).await?;
         let behalf = OnBehalfOf { caller: &write.caller, wall, shares_cache: false };
-        kv2::copy(from, source, destination, overwrite, moves, behalf).await
+        let expects_new = write.decided_on.as_ref().is_some_and(|attributes| attributes.is_new);
+        kv2::copy(from, source, destination, Transfer { overwrite, moves, expects_new, behalf }).await
     }
 }

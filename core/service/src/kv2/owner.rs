@@ -60,7 +60,7 @@ pub(crate) async fn attributes<H: Host>(client: &Client<H>, uri: &SecretUri, loo
     Ok(found)
 }
 
-fn attributes_of(metadata: Option<&Metadata>) -> Attributes {
+pub(super) fn attributes_of(metadata: Option<&Metadata>) -> Attributes {
     let Some(metadata) = metadata else { return Attributes::missing() };
     let stored = metadata.custom_metadata();
     let is_new = metadata.versions().current_version() == 0 && !stored.contains_key(OWNER);
@@ -137,7 +137,20 @@ pub(super) async fn add_stamp<H: Host>(
     }
 }
 
-fn stamp_of(behalf: &OnBehalfOf<'_>) -> CustomMetadata {
+/// Like [`add_stamp`], for a secret that was just created. It also works on a server that can't guard the change.
+pub(super) async fn stamp_unguarded<H: Host>(
+    client: &Client<H>,
+    uri: &SecretUri,
+    source: &CustomMetadata,
+) -> baokit_core::Result<()> {
+    let stored = client.metadata(uri.as_str()).await?;
+    let Some(change) = stamp_change(source, stored.custom_metadata()) else { return Ok(()) };
+    // An unguarded write is safe, because no one else knows about the new secret yet.
+    let (change, cas) = (change.allow_unguarded(), stored.versions().metadata_version());
+    client.kv2_patch_metadata(uri.mount_wire(), uri.path_wire(), &change, cas).await
+}
+
+pub(super) fn stamp_of(behalf: &OnBehalfOf<'_>) -> CustomMetadata {
     let subject = metadata_text(behalf.caller.subject());
     let issuer = issuer_text(behalf.caller).map(|issuer| (OWNER_ISSUER, issuer));
     let always = [(CREATED_BY, subject.clone()), (CREATED_AT, rfc3339(behalf.wall)), (OWNER, subject)];
@@ -145,7 +158,7 @@ fn stamp_of(behalf: &OnBehalfOf<'_>) -> CustomMetadata {
 }
 
 /// Returns the change that adds the parts of `source`'s stamp that `stored` lacks, if there are any.
-pub(super) fn stamp_change(source: &CustomMetadata, stored: &CustomMetadata) -> Option<MetadataChange> {
+fn stamp_change(source: &CustomMetadata, stored: &CustomMetadata) -> Option<MetadataChange> {
     let mut keys = vec![CREATED_BY, CREATED_AT, OWNER];
     keys.retain(|key| source.contains_key(*key) && !stored.contains_key(*key));
     if keys.is_empty() {

@@ -1,12 +1,21 @@
 //! Copies and moves secrets. A move preserves the owner.
 
 use baokit_core::uri::SecretUri;
-use baokit_core::{Client, Code as CoreCode, Copied, CopyOptions, Host, ReadOptions};
+use baokit_core::{Client, Code as CoreCode, Copied, CopyOptions, Error as CoreError, Host, ReadOptions};
 
-use super::owner::{IGNORED_STAMP_ERRORS, add_stamp, find_metadata, stamp, stamp_change};
+use super::owner::{IGNORED_STAMP_ERRORS, add_stamp, attributes_of, find_metadata, stamp, stamp_of, stamp_unguarded};
 use super::{OnBehalfOf, require_whole_secret};
 use crate::error::{Code, Error, Result};
 use crate::resource::Resource;
+
+/// A permitted copy or move.
+pub(crate) struct Transfer<'a> {
+    pub overwrite: bool,
+    pub moves: bool,
+    /// Whether the PDP has decided on a destination without versions or an owner.
+    pub expects_new: bool,
+    pub behalf: OnBehalfOf<'a>,
+}
 
 /// A secret whose value has been copied.
 pub(crate) struct Transferred {
@@ -21,55 +30,61 @@ pub(crate) async fn copy<H: Host>(
     client: &Client<H>,
     from: &Resource,
     to: &Resource,
-    overwrite: bool,
-    moves: bool,
-    behalf: OnBehalfOf<'_>,
+    transfer: Transfer<'_>,
 ) -> Result<Transferred> {
     let (from, to) = (from.uri()?.uri(), to.uri()?.uri());
-    let mut options = CopyOptions::new().overwrite(overwrite);
-    if moves {
+    let mut options = CopyOptions::new().overwrite(transfer.overwrite);
+    if transfer.moves {
         require_whole_secret(from)?;
         options = options.for_move();
     }
-    let is_stamped = match Box::pin(stamp_first(client, from, to, options, moves, &behalf)).await {
+    let is_stamped = match Box::pin(stamp_first(client, from, to, options, &transfer)).await {
+        // Continuing would give the value to whoever has just become the destination's owner.
+        Err(error) if error.code() == CoreCode::CasConflict && transfer.expects_new => {
+            return Err(error.because("another request has just created the destination").into());
+        }
         Err(error) if IGNORED_STAMP_ERRORS.contains(&error.code()) => false,
         is_stamped => is_stamped?,
     };
     let copied = client.copy_with(from.as_str(), to.as_str(), options).await?;
     let lacks_stamp = copied.old_version == 0 && !is_stamped;
-    // A failure here doesn't invalidate the copy. For a move, `finish_move` does this, and keeps the source if it fails.
-    if lacks_stamp
-        && !moves
-        && let Ok(metadata) = client.metadata(to.as_str()).await
-    {
-        let _ = stamp(client, to, Some(&metadata), &behalf).await;
+    if lacks_stamp && !transfer.moves {
+        // A failure doesn't invalidate the copy. For a move, `finish_move` stamps, and keeps the source if that fails.
+        let _ = stamp_unguarded(client, to, &stamp_of(&transfer.behalf)).await;
     }
     Ok(Transferred { copied, lacks_stamp })
 }
 
 /// Stamps the destination before its value is written, so that no failure can leave a value without an owner. Returns
-/// `false` if the destination already has versions.
+/// `false` if the destination already has versions, or the server can't guard the stamp.
 async fn stamp_first<H: Host>(
     client: &Client<H>,
     from: &SecretUri,
     to: &SecretUri,
     options: CopyOptions,
-    moves: bool,
-    behalf: &OnBehalfOf<'_>,
+    transfer: &Transfer<'_>,
 ) -> baokit_core::Result<bool> {
     // A lagging standby may miss an unowned destination, which the stamp would then take over, or the source's owner.
     let at_leader = ReadOptions::new().for_change();
     let stored = find_metadata(client, to, at_leader).await?;
+    if transfer.expects_new && !attributes_of(stored.as_ref()).is_new {
+        return Err(CoreError::new(CoreCode::CasConflict).about(to.to_string()));
+    }
     if stored.as_ref().is_some_and(|stored| stored.versions().current_version() > 0) {
         return Ok(false);
     }
     // A missing source must leave no metadata behind.
     client.check_copy(from, to, options).await?;
-    if moves {
-        let source = client.metadata_with(from.as_str(), at_leader).await?;
-        add_stamp(client, to, stored.as_ref(), source.custom_metadata()).await?;
-    } else {
-        stamp(client, to, stored.as_ref(), behalf).await?;
+    let source = match find_metadata(client, from, at_leader).await {
+        Err(error) if error.code() == CoreCode::PermissionDenied => None,
+        source => source?,
+    };
+    match source {
+        // Vault doesn't version metadata and ignores its `cas`, so the stamp could replace a concurrent one.
+        Some(source) if source.versions().metadata_version().is_none() => return Ok(false),
+        Some(source) if transfer.moves => add_stamp(client, to, stored.as_ref(), source.custom_metadata()).await?,
+        None if transfer.moves => return Ok(false),
+        _ => stamp(client, to, stored.as_ref(), &transfer.behalf).await?,
     }
     Ok(true)
 }
@@ -106,9 +121,5 @@ async fn copy_stamp<H: Host>(client: &Client<H>, from: &SecretUri, to: &SecretUr
         Err(error) if error.code() == CoreCode::PermissionDenied => return Ok(()),
         source => source?,
     };
-    let stored = client.metadata(to.as_str()).await?;
-    let Some(change) = stamp_change(source.custom_metadata(), stored.custom_metadata()) else { return Ok(()) };
-    // An unguarded write is safe, because no one else knows about the new secret yet.
-    let (change, cas) = (change.allow_unguarded(), stored.versions().metadata_version());
-    client.kv2_patch_metadata(to.mount_wire(), to.path_wire(), &change, cas).await
+    stamp_unguarded(client, to, source.custom_metadata()).await
 }

@@ -1,5 +1,9 @@
 //! Owner policies: the owner's issuer, and owners that change while the PDP decides.
 
+use std::time::Duration;
+
+use baokit_core::Host;
+use baokit_core::http::Method;
 use baokit_service::purpose::Purpose;
 use baokit_service::{Caller, Who};
 use serde_json::{Map, Value, json};
@@ -309,4 +313,68 @@ fn transfer_succeeds_without_access_to_metadata() {
         service.send(&transfer(name, APP, OTHER)).ok();
         assert_eq!(service.bao("GET", "secret/data/other", &Value::Null).0, 200);
     }
+}
+
+#[test]
+fn concurrent_transfers_never_give_one_callers_value_to_the_other() {
+    for name in ["copy", "move"] {
+        // The second request starts at each step of the first.
+        for delay in 0..30 {
+            let service = with_owner_policy();
+            let request = |caller: &str| {
+                service.put(caller, json!({"by": caller}));
+                set_custom(&service, caller, json!({"owner": caller}));
+                let body = json!({"fromUri": format!("openbao+kv2://secret/{caller}"), "toUri": APP});
+                TestRequest::post(&format!("/api/secrets/{name}"), body).bearer(&service.token(json!({"sub": caller})))
+            };
+            let requests = [(0, request("ada")), (delay, request("bob"))];
+            let service = &service;
+            let statuses = service.world.run_all(requests.map(|(delay, request)| async move {
+                service.world.sleep(Duration::from_millis(delay)).await;
+                service.api.handle(request.request()).await.status
+            }));
+            assert_eq!(statuses.iter().filter(|status| **status == 200).count(), 1, "{name} after {delay} ms");
+            assert_eq!(stored(service)["by"], custom(service, "app")["owner"], "{name} after {delay} ms");
+        }
+    }
+}
+
+#[test]
+fn transfer_fails_if_its_new_destination_gets_an_owner_after_the_decision() {
+    for name in ["copy", "move"] {
+        // The owner appears before the transfer reads the destination's metadata, or between that and its stamp.
+        for trigger in ["/v1/sys/internal/ui/mounts/secret", "/v1/secret/data/other"] {
+            let service = with_owner_policy();
+            service.put("other", json!({"by": "alice"}));
+            set_custom(&service, "other", json!({"owner": "alice"}));
+            service.state.borrow_mut().before_request = Box::new(move |bao, seen| {
+                if seen.target.starts_with(trigger) {
+                    as_root(bao, START, "POST", "secret/metadata/app", &json!({"custom_metadata": {"owner": "ada"}}));
+                }
+            });
+            assert_ne!(service.alice(&transfer(name, OTHER, APP)).status, 200, "{name}, {trigger}");
+            assert_eq!(stored(&service), Value::Null);
+        }
+    }
+}
+
+#[test]
+fn vault_gets_the_owner_after_the_value() {
+    for (name, owner) in [("copy", "alice"), ("move", "ada")] {
+        let service = with_adas_secret();
+        service.state.borrow_mut().is_vault = true;
+        service.alice(&transfer(name, APP, OTHER)).ok();
+        let requests = service.requests_to(Upstream::Bao);
+        let first_change = requests.iter().find(|seen| seen.method != Method::Get && seen.target.contains("/other"));
+        assert_eq!(first_change.unwrap().target, "/v1/secret/data/other");
+        assert_eq!(custom(&service, "other")["owner"], owner);
+    }
+}
+
+#[test]
+fn existing_destination_names_overwrite() {
+    let service = with_adas_secret();
+    service.put("other", json!({"by": "ada"}));
+    let response = service.alice(&TestRequest::post("/api/secrets/copy", json!({"fromUri": APP, "toUri": OTHER})));
+    assert!(response.body["message"].as_str().unwrap().ends_with("set overwrite"), "{}", response.body);
 }
