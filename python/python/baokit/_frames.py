@@ -47,10 +47,11 @@ class _CoroutineFunction:
 
     # Pass as a function, which `inspect` and `mock.create_autospec` check with isinstance().
     __class__ = FunctionType  # type: ignore[assignment]
-    __wrapped__: Callable[..., Coroutine[Any, Any, object]]
 
     def __init__(self, function: Callable[..., Coroutine[Any, Any, object]]) -> None:
         functools.update_wrapper(self, function)
+        # For the type checker. On Python 3.14, an annotation in the class's body would hide those of `function`.
+        self.__wrapped__ = function
 
     @clears_frames
     def __call__(self, /, *args: object, **kwargs: object) -> object:
