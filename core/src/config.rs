@@ -58,9 +58,9 @@ pub use self::credential::NonExhaustive as Gate;
 pub use self::credential::{ComputedLogin, Credential, JwtSource, LoginRequest, SERVICE_ACCOUNT_TOKEN};
 pub use self::dpop_key::DpopKey;
 pub(crate) use self::draft::{DAY, invalid};
-#[doc(hidden)]
-pub use self::file_name::credential_file_name;
 pub(crate) use self::file_name::redacted_path;
+#[doc(hidden)]
+pub use self::file_name::{credential_file_name, quotable_path};
 #[doc(hidden)]
 pub use self::login::precedence_table;
 #[doc(hidden)]

@@ -265,7 +265,7 @@ impl fmt::Debug for Header {
 }
 
 /// A request that a host sends once, without following redirects or retrying.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct Request {
     pub(crate) method: Method,
     pub(crate) node: Origin,
@@ -276,6 +276,18 @@ pub struct Request {
     pub(crate) closes: bool,
     pub(crate) is_change: bool,
     pub(crate) connect_timeout: Duration,
+}
+
+impl fmt::Debug for Request {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Request")
+            .field("method", &self.method)
+            .field("node", &self.node)
+            .field("target", &crate::call::redact_path(&self.target))
+            .field("headers", &self.headers)
+            .field("body", &self.body)
+            .finish_non_exhaustive()
+    }
 }
 
 impl Request {

@@ -2,8 +2,9 @@
 //! name belongs, so a name is shown only if it is clearly a path.
 
 /// Returns `path` if it is absolute, or starts with `./`, `../` or `~`. Windows' forms count on every platform, because
-/// WebAssembly can't tell where it runs.
-fn quotable_path(path: &str) -> Option<&str> {
+/// WebAssembly can't tell where it runs. It is public for the hosts, and isn't part of the stable API.
+#[must_use]
+pub fn quotable_path(path: &str) -> Option<&str> {
     let after_drive =
         path.strip_prefix(|letter: char| letter.is_ascii_alphabetic()).and_then(|it| it.strip_prefix(':'));
     let rest = after_drive.or_else(|| path.strip_prefix("..")).or_else(|| path.strip_prefix('.')).unwrap_or(path);

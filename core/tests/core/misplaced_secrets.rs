@@ -3,8 +3,8 @@
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
 use baokit_core::Code;
-use baokit_core::config::SettingsBuilder;
-use baokit_core::http::{ApiRequest, FailureKind};
+use baokit_core::config::{Origin, SettingsBuilder};
+use baokit_core::http::{ApiRequest, FailureKind, Method, Request};
 use baokit_core::uri::Provider;
 
 use crate::scenario::{Reply, World, errors, json, permission_denied};
@@ -101,6 +101,12 @@ fn token_in_a_malformed_path_is_redacted() {
         let error = world.run(client.send(&request)).unwrap_err();
         assert!(!format!("{error} {request:?}").contains("canary"), "{error} {request:?}");
     }
+}
+
+#[test]
+fn token_in_a_path_is_redacted_for_a_hosts_log() {
+    let request = Request::new(Method::Get, Origin::parse("https://bao").unwrap(), "/v1/auth/token/lookup/hvs.canary");
+    assert!(format!("{request:?}").contains("lookup/REDACTED\""), "{request:?}");
 }
 
 #[test]

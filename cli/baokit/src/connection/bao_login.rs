@@ -2,10 +2,12 @@
 
 pub mod store;
 
+use std::fmt::Display;
 use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 
+use baokit::config::quotable_path;
 use baokit::{MAX_CREDENTIAL, Provider, SettingsBuilder};
 use zeroize::Zeroizing;
 
@@ -42,7 +44,7 @@ impl BaoLogin {
             None => (in_home(".vault").filter(|_| is_meant_for_vault(environment, provider)), file.clone()),
         };
         if let Some(config) = config
-            && let Some(text) = read(&config, MAX_CONFIG)?
+            && let Some(text) = read(&config, config.display(), MAX_CONFIG)?
             && let Some(path) = token_helper(&text).map_err(|error| error.context(config.display()))?
         {
             return Ok(Self::Helper(Helper { path, shell: environment.path("SHELL"), file_of_bao }));
@@ -122,7 +124,7 @@ fn is_meant_for_vault(environment: &Environment, provider: Provider) -> bool {
 
 fn token_in(path: Option<&Path>) -> Result<Option<Zeroizing<String>>> {
     let Some(path) = path else { return Ok(None) };
-    Ok(read(path, MAX_TOKEN)?.and_then(|text| trimmed(&text)))
+    Ok(read(path, token_file_name(path), MAX_TOKEN)?.and_then(|text| trimmed(&text)))
 }
 
 /// Returns the token in `text`, or `None` if it is blank.
@@ -132,13 +134,18 @@ fn trimmed(text: &str) -> Option<Zeroizing<String>> {
 }
 
 /// Returns the file's content, or `None` if it doesn't exist.
-fn read(path: &Path, limit: usize) -> Result<Option<Zeroizing<String>>> {
+fn read(path: &Path, name: impl Display, limit: usize) -> Result<Option<Zeroizing<String>>> {
     let too_long = || format!("it is longer than {limit} bytes");
     match baokit_os::open_regular(path).and_then(|file| baokit_os::read_text(file, limit, too_long)) {
         Ok(text) => Ok(Some(text)),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(Error::io(path.display(), error)),
+        Err(error) => Err(Error::io(name, error)),
     }
+}
+
+/// Returns how messages refer to the token's file. `BAO_TOKEN_PATH` may hold a token instead of a path.
+fn token_file_name(path: &Path) -> &str {
+    path.to_str().and_then(quotable_path).unwrap_or("the token's file")
 }
 
 /// Parses the configuration's only setting, `token_helper = "/path"`, which may also be written as JSON.

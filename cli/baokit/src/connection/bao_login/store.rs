@@ -75,7 +75,7 @@ impl Store {
 impl fmt::Display for Store {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.login {
-            BaoLogin::File(path) => path.iter().try_for_each(|path| path.display().fmt(f)),
+            BaoLogin::File(path) => path.iter().try_for_each(|path| f.write_str(super::token_file_name(path))),
             BaoLogin::Helper(helper) => write!(f, "the token helper {}", helper.path.display()),
         }
     }
