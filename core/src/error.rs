@@ -641,7 +641,7 @@ impl Error {
     pub fn advice(&self) -> &'static str {
         match self.0.advice {
             Some(advice) => advice,
-            None if self.refers_to_server_messages() => "correct the request: server_messages() has the reason",
+            None if self.refers_to_server_messages() => "correct the request according to server_messages()",
             None => cause::default_advice(self.0.code, self.0.cause, self.0.is_for_vault),
         }
     }

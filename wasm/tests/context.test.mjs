@@ -84,6 +84,7 @@ test("messages spell options in camelCase, and leave paths and keys unchanged", 
     [() => connect({ url: "https://a", tlsServerName: "b" }), /: tlsServerName, /],
     [() => client.read("openbao+kv2://other/a"), /allowedMounts doesn't allow it/],
     [() => client.kv2("secret").writeMetadata("a", { customMetadata: { a: null } }), /a key of customMetadata/],
+    [() => client.request("POST", "sys/mounts/secret", { type: "kv" }), /according to serverMessages\(\)$/],
     [() => client.read("openbao+kv2://secret/role_id"), /role_id/],
     [() => client.rotate(`${URI}#role_ids`, "b", { mustExist: true }), /role_id\b/],
   ];

@@ -53,6 +53,7 @@ async fn self_signed_certificate_is_trusted_only_if_configured() {
     let (other, _) = self_signed("127.0.0.1", 4000);
     let error = read(server.clone(), other.clone()).await.unwrap_err();
     assert_eq!(error.code(), Code::TlsFailed, "another of the same name: {error}");
+    assert_eq!(error.reason(), Some("the certificate's issuer isn't trusted"));
     read(server, other + &pem).await.unwrap();
 }
 

@@ -58,7 +58,7 @@ impl From<Error> for Failure {
     fn from(mut error: Error) -> Self {
         if error.refers_to_server_messages() {
             // It is a method in Kotlin, and a property in Swift.
-            error = error.with_advice("correct the request: serverMessages has the reason");
+            error = error.with_advice("correct the request according to serverMessages");
         }
         Self {
             code: CodeInfo {

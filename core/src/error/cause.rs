@@ -148,7 +148,7 @@ pub(super) fn default_advice(code: Code, cause: Option<Cause>, is_for_vault: boo
         }
         (_, Some(Cause::ShortTimeout)) => "raise the timeout",
         (_, Some(Cause::RotationInterrupted)) => "finish it with rotate_applied and the URI that it was started with",
-        (_, Some(Cause::DestinationExists)) => "name another destination, or set overwrite to add a version",
+        (_, Some(Cause::DestinationExists)) => "to add a version to an existing destination, set overwrite",
         (Code::TlsFailed, _) if is_for_vault => {
             "pass a private CA as ca_path or with from_env in VAULT_CACERT, or check the certificate's names and dates"
         }

@@ -4,10 +4,11 @@
 
 use std::time::Duration;
 
+use baokit_core::config::Credential;
 use baokit_core::{Client, Code, Result};
 use serde_json::json as value;
 
-use crate::scenario::{Reply, SECOND, World, errors, json};
+use crate::scenario::{Reply, SECOND, Seen, World, errors, json};
 
 const FOLDER: &str = "openbao+kv2://secret/app/";
 const KV2_MOUNT: &str = r#"{"data":{"path":"secret/","type":"kv","options":{"version":"2"}}}"#;
@@ -18,8 +19,12 @@ fn token_rejected() -> Reply {
 
 /// Returns a server that rejects a token's mount lookups for `lag` after its login. 0 `uses` are unlimited.
 fn lagging(lag: Duration, uses: u32) -> World {
+    World::new(server(lag, uses)).with_mounts()
+}
+
+fn server(lag: Duration, uses: u32) -> impl FnMut(&Seen) -> Reply {
     let mut logins = Vec::new();
-    let world = World::new(move |seen| {
+    move |seen| {
         if seen.target.ends_with("/login") {
             logins.push(seen.at);
             let auth = value!({"client_token": logins.len().to_string(), "lease_duration": 3600, "num_uses": uses});
@@ -31,8 +36,7 @@ fn lagging(lag: Duration, uses: u32) -> World {
             true => json(200, KV2_MOUNT),
             false => json(200, r#"{"data":{"keys":["api"]}}"#),
         }
-    });
-    world.with_mounts()
+    }
 }
 
 fn list(world: &World, client: &Client<World>) -> Result<()> {
@@ -52,6 +56,33 @@ fn mount_lookup_waits_for_a_new_token_to_replicate() {
             assert_eq!(count(&world, "/login"), 1, "{lag:?}, {uses} uses");
         }
     }
+}
+
+#[test]
+fn slow_login_leaves_time_for_the_standby() {
+    let mut server = server(7 * SECOND, 0);
+    let latency = |seen: &Seen| if seen.target.ends_with("/login") { 6 * SECOND } else { SECOND / 1000 };
+    let world = World::slow(move |seen| (latency(seen), server(seen))).with_mounts();
+    list(&world, &world.client(World::app_role(1))).unwrap();
+    let tokens: Vec<_> = world.seen().into_iter().filter_map(|seen| seen.token).collect();
+    assert!(tokens.len() > 2 && tokens.iter().all(|token| *token == tokens[0]), "{tokens:?}");
+}
+
+#[test]
+fn revoked_token_is_not_retried_after_another_call_has_replaced_it() {
+    let mut server = server(Duration::ZERO, 0);
+    let world = World::slow(move |seen| match seen.token.as_deref() {
+        Some("1") if seen.target.contains("/ui/mounts") => (SECOND / 10, token_rejected()),
+        Some("1") if seen.at > SECOND => (SECOND / 1000, token_rejected()),
+        _ => (SECOND / 1000, server(seen)),
+    });
+    let world = world.with_mounts();
+    let client = world.client(World::app_role(1));
+    world.run(client.request("GET", "sys/policies/acl/app", None)).unwrap();
+    world.pass(10);
+    let paths = ["sys/internal/ui/mounts/secret", "sys/policies/acl/app"];
+    assert!(world.run_all(paths.map(|path| client.request("GET", path, None))).iter().all(Result::is_ok));
+    assert_eq!(count(&world, "/ui/mounts"), 2);
 }
 
 #[test]
@@ -111,7 +142,9 @@ fn wrong_secret_id_is_sent_once() {
 #[test]
 fn failed_login_has_the_same_subject_in_list_and_read() {
     let world = World::new(|_| errors(400, "invalid role or secret ID")).with_mounts();
-    for settings in [World::app_role(1), World::settings(1).token_file("/missing")] {
+    let wrapped = Credential::wrapped_app_role("role", "wrapping-token", None).unwrap();
+    let base = || World::app_role(1);
+    for settings in [base(), base().token_file("/missing"), base().credential(wrapped)] {
         let read = world.run(world.client(settings.clone()).read(format!("{FOLDER}api"))).unwrap_err();
         assert_eq!(list(&world, &world.client(settings)).unwrap_err().subject(), read.subject());
     }

@@ -54,7 +54,7 @@ fn own_advice(error: &baokit::Error) -> Option<Vec<String>> {
             format!("this is the default address: set {} to your server's", names.to_set("ADDR"))
         }
         (_, Some(Cause::DestinationExists)) => {
-            "name another destination, or add --overwrite to add a version".to_owned()
+            "to add a version to an existing destination, use --overwrite".to_owned()
         }
         _ if error.refers_to_server_messages() && is_direct => {
             let tool = if error.is_for_vault() { "vault" } else { "bao" };

@@ -278,7 +278,9 @@ pub struct Scan {
 /// Returns `true` if an error's `subject` is a lookup of the mount of `at`, or a path in that mount.
 fn is_about_mount(subject: &str, at: SecretLocation<'_>) -> bool {
     let (mount, _) = at.parts();
-    subject.starts_with("sys/") || subject.strip_prefix(mount).is_some_and(|rest| rest.starts_with('/'))
+    // A login may unwrap its secret ID.
+    let is_lookup = subject.starts_with("sys/") && !subject.starts_with("sys/wrapping/");
+    is_lookup || subject.strip_prefix(mount).is_some_and(|rest| rest.starts_with('/'))
 }
 
 impl<H: Host> Operation<'_, H> {

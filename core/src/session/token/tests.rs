@@ -28,7 +28,7 @@ fn logged_in() -> Tokens {
     let Ok(TokenAction::Get(requester, ..)) = tokens.token_for_request(at(0), Rules::default()) else {
         panic!("expected a login")
     };
-    tokens.complete_login(&requester, grant("one", 300), at(0), Jitter::default());
+    tokens.complete_login(&requester, grant("one", 300), at(0), Duration::ZERO, Jitter::default());
     tokens
 }
 
