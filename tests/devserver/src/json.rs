@@ -67,14 +67,6 @@ impl Json {
         }
     }
 
-    /// Returns the contents, if this is a string.
-    pub fn as_str(&self) -> Option<&str> {
-        match self {
-            Json::Text(text) => Some(text),
-            _ => None,
-        }
-    }
-
     /// Rounds every number to the nearest float64 and formats it as Go does.
     pub fn with_float_numbers(self) -> Json {
         match self {

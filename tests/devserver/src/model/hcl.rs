@@ -1,311 +1,130 @@
 //! A parser for policies in HCL or JSON.
-//! Constraints that the model doesn't enforce are rejected, so that a test can't pass because a rule was
-//! ignored.
+//! Constraints that the model doesn't enforce are rejected, so that a test can't pass because a constraint was
+//! ignored. A rule with a template is accepted, but never matches.
+
+mod lexer;
+mod syntax;
 
 use super::policy::{Capabilities, Rule};
-use crate::json::Json;
+use syntax::{Entry, Node, Value};
+
+/// The attributes of a `path` block that the model supports.
+const ATTRIBUTES: [&str; 3] = ["capabilities", "policy", "comment"];
+
+/// The attributes that only OpenBao supports.
+const CONSTRAINTS: [&str; 10] = [
+    "allowed_parameters",
+    "denied_parameters",
+    "required_parameters",
+    "min_wrapping_ttl",
+    "max_wrapping_ttl",
+    "pagination_limit",
+    "expiration",
+    "list_scan_response_keys_filter_path",
+    "mfa_methods",
+    "control_group",
+];
 
 /// Parses a policy into its rules.
 pub(crate) fn parse(source: &str) -> Result<Vec<Rule>, String> {
-    if source.trim_start().starts_with('{') {
-        return from_json(source);
+    let entries = syntax::parse(source)?;
+    check_keys(&entries, &["name", "path"])?;
+    for name in with_key(&entries, "name") {
+        text(&name.value, "name")?;
     }
-    let tokens = tokens(source)?;
-    let mut reader = Reader { tokens: &tokens, at: 0, lines: source.lines().count().max(1), source };
-    let mut rules = Vec::new();
-    while let Some((token, line, column)) = reader.next() {
-        match token {
-            Token::Word(word) => match reader.peek() {
-                Some(Token::Equal) if word == "name" => {
-                    reader.next();
-                    reader.value()?;
-                }
-                Some(Token::Equal) => {
-                    return Err(format!("1 error occurred:\n\t* invalid key {word:?} on line {line}\n\n"));
-                }
-                Some(Token::Word(_) | Token::Text(_)) if word == "path" => rules.push(reader.rule()?),
-                _ => {
-                    let (line, column) = reader.end();
-                    return Err(format!(
-                        "At {line}:{column}: key '{word}' expected start of object ('{{') or assignment ('=')"
-                    ));
-                }
-            },
-            other => {
-                let name = other.name();
-                return Err(format!("At {line}:{column}: expected: IDENT | STRING | ASSIGN | LBRACE got: {name}"));
-            }
-        }
-    }
-    Ok(rules)
+    with_key(&entries, "path").map(rule).collect()
 }
 
-fn from_json(source: &str) -> Result<Vec<Rule>, String> {
-    let root = crate::json::parse(source.as_bytes())?;
-    let Some(Json::Object(paths)) = root.as_ref().and_then(|root| root.get("path")) else {
-        return Ok(Vec::new());
+/// Converts a `path` block.
+fn rule(block: &Entry) -> Result<Rule, String> {
+    // In OpenBao, a block without a label is a rule for the path "path".
+    let pattern = block.labels.first().unwrap_or(&block.key);
+    let in_path = |error: String| format!("path {pattern:?}: {error}");
+    if !has_balanced_templates(pattern) {
+        return Err(in_path("failed to validate policy templating: unbalanced templating characters".into()));
+    }
+    let Value::Object(attributes) = &block.value.value else {
+        return Err(in_path(format!("cannot check HCL keys of type {}", type_name(&block.value))));
     };
-    let mut rules = Vec::new();
-    for (path, body) in paths {
-        let mut rule = Rule::new(path)?;
-        if let Json::Object(pairs) = body {
-            for (key, value) in pairs {
-                let words = match value {
-                    Json::List(items) => items.iter().filter_map(Json::as_str).map(str::to_owned).collect(),
-                    Json::Text(word) => vec![word.clone()],
-                    _ => Vec::new(),
-                };
-                set(&mut rule, key, words, 1)?;
-            }
-        }
-        rules.push(rule);
+    if let Some(Entry { key, .. }) = attributes.iter().find(|entry| CONSTRAINTS.contains(&entry.key.as_str())) {
+        return Err(in_path(format!("{key} is not modelled by the dev server")));
     }
-    Ok(rules)
+    check_keys(attributes, &ATTRIBUTES).map_err(in_path)?;
+    let mut rule = Rule::new(pattern)?;
+    // OpenBao names the path twice in these errors.
+    rule.capabilities = capabilities(attributes).map_err(in_path).map_err(in_path)?;
+    Ok(rule)
 }
 
-/// Applies one attribute of a `path` block to `rule`.
-fn set(rule: &mut Rule, key: &str, words: Vec<String>, line: usize) -> Result<(), String> {
-    let context = format!("path {:?}", rule.pattern());
-    match key {
-        "capabilities" => {
-            for word in words {
-                let Some(one) = Capabilities::named(&word) else {
-                    return Err(format!("{context}: {context}: invalid capability {word:?}"));
-                };
-                rule.capabilities = rule.capabilities.and(one);
-            }
-        }
-        "policy" => {
-            let word = words.into_iter().next().unwrap_or_default();
-            let Some(all) = Capabilities::of_legacy(&word) else {
-                return Err(format!("{context}: {context}: invalid policy {word:?}"));
-            };
-            rule.capabilities = rule.capabilities.and(all);
-        }
-        "comment" => {}
-        "allowed_parameters"
-        | "denied_parameters"
-        | "required_parameters"
-        | "min_wrapping_ttl"
-        | "max_wrapping_ttl"
-        | "pagination_limit"
-        | "expiration"
-        | "response_keys_filter_path"
-        | "list_scan_response_keys_filter_path"
-        | "mfa_methods"
-        | "control_group" => {
-            return Err(format!("{context}: {key} is not modelled by the dev server"));
-        }
-        _ => return Err(format!("{context}: 1 error occurred:\n\t* invalid key {key:?} on line {line}\n\n")),
+/// Returns `true` if each `{{` is followed by one `}}`, and there is no other.
+fn has_balanced_templates(pattern: &str) -> bool {
+    pattern.split("{{").enumerate().all(|(index, part)| part.matches("}}").count() == usize::from(index > 0))
+}
+
+/// Combines all `capabilities` of a block with its last legacy `policy`.
+fn capabilities(attributes: &[Entry]) -> Result<Capabilities, String> {
+    let mut legacy = "";
+    for entry in with_key(attributes, "policy") {
+        legacy = text(&entry.value, "Policy")?;
     }
-    Ok(())
-}
-
-#[derive(Clone, Debug, PartialEq)]
-enum Token {
-    Word(String),
-    Text(String),
-    Number,
-    Equal,
-    Comma,
-    Open,
-    Close,
-    OpenList,
-    CloseList,
-}
-
-impl Token {
-    fn name(&self) -> &'static str {
-        match self {
-            Token::Word(_) => "IDENT",
-            Token::Text(_) => "STRING",
-            Token::Number => "NUMBER",
-            Token::Equal => "ASSIGN",
-            Token::Comma => "COMMA",
-            Token::Open => "LBRACE",
-            Token::Close => "RBRACE",
-            Token::OpenList => "LBRACK",
-            Token::CloseList => "RBRACK",
+    let mut names = Vec::new();
+    for Entry { value: list, .. } in with_key(attributes, "capabilities") {
+        match &list.value {
+            Value::List(items) => {
+                for (index, item) in items.iter().enumerate() {
+                    names.push(text(item, &format!("Capabilities[{index}]"))?);
+                }
+            }
+            Value::Object(members) if members.is_empty() => {}
+            _ => return Err(format!("{}: unknown slice type: {}", location(list), type_name(list))),
         }
+    }
+    let mut all = match legacy {
+        "" => Capabilities::default(),
+        name => Capabilities::of_legacy(name).ok_or_else(|| format!("invalid policy {name:?}"))?,
+    };
+    for name in names {
+        // OpenBao doesn't check the names after a `deny`.
+        if all == Capabilities::DENY {
+            break;
+        }
+        all = all.and(Capabilities::named(name).ok_or_else(|| format!("invalid capability {name:?}"))?);
+    }
+    Ok(all)
+}
+
+fn with_key<'a>(entries: &'a [Entry], key: &'a str) -> impl Iterator<Item = &'a Entry> {
+    entries.iter().filter(move |entry| entry.key == key)
+}
+
+/// Fails with a list of the entries whose key isn't `allowed`.
+fn check_keys(entries: &[Entry], allowed: &[&str]) -> Result<(), String> {
+    let invalid = entries.iter().filter(|entry| !allowed.contains(&entry.key.as_str()));
+    let lines: Vec<_> =
+        invalid.map(|Entry { key, line, .. }| format!("\t* invalid key {key:?} on line {line}\n")).collect();
+    match lines.len() {
+        0 => Ok(()),
+        1 => Err(format!("1 error occurred:\n{}\n", lines.concat())),
+        count => Err(format!("{count} errors occurred:\n{}\n", lines.concat())),
     }
 }
 
-type SpannedToken = (Token, usize, usize);
-
-fn tokens(source: &str) -> Result<Vec<SpannedToken>, String> {
-    let mut out = Vec::new();
-    let mut chars = source.chars().peekable();
-    let (mut line, mut column) = (1, 0);
-    while let Some(c) = chars.next() {
-        column += 1;
-        let start = (line, column);
-        let token = match c {
-            '\n' => {
-                line += 1;
-                column = 0;
-                continue;
-            }
-            c if c.is_whitespace() => continue,
-            '#' => {
-                while chars.next_if(|&c| c != '\n').is_some() {}
-                continue;
-            }
-            '/' if chars.next_if_eq(&'/').is_some() => {
-                while chars.next_if(|&c| c != '\n').is_some() {}
-                continue;
-            }
-            '/' if chars.next_if_eq(&'*').is_some() => {
-                let mut last = ' ';
-                let mut closed = false;
-                for c in chars.by_ref() {
-                    if c == '\n' {
-                        line += 1;
-                        column = 0;
-                    }
-                    if last == '*' && c == '/' {
-                        closed = true;
-                        break;
-                    }
-                    last = c;
-                }
-                if !closed {
-                    return Err(format!("At {line}:{column}: comment not terminated"));
-                }
-                continue;
-            }
-            '"' => {
-                let mut text = String::new();
-                loop {
-                    column += 1;
-                    match chars.next() {
-                        Some('"') => break,
-                        Some('\\') => {
-                            column += 1;
-                            match chars.next() {
-                                Some('n') => text.push('\n'),
-                                Some('t') => text.push('\t'),
-                                Some(c @ ('"' | '\\')) => text.push(c),
-                                _ => return Err(format!("At {line}:{column}: illegal char escape")),
-                            }
-                        }
-                        Some('\n') | None => return Err(format!("At {line}:{column}: literal not terminated")),
-                        Some(c) => text.push(c),
-                    }
-                }
-                Token::Text(text)
-            }
-            '=' => Token::Equal,
-            ',' => Token::Comma,
-            '{' => Token::Open,
-            '}' => Token::Close,
-            '[' => Token::OpenList,
-            ']' => Token::CloseList,
-            c if c.is_ascii_digit() => {
-                while chars.next_if(|c| c.is_ascii_alphanumeric() || *c == '.').is_some() {
-                    column += 1;
-                }
-                Token::Number
-            }
-            c if c.is_alphabetic() || c == '_' => {
-                let mut word = String::from(c);
-                while let Some(c) = chars.next_if(|c| c.is_alphanumeric() || "_-.".contains(*c)) {
-                    column += 1;
-                    word.push(c);
-                }
-                Token::Word(word)
-            }
-            _ => return Err(format!("At {line}:{column}: illegal character")),
-        };
-        out.push((token, start.0, start.1));
+fn text<'a>(node: &'a Node, field: &str) -> Result<&'a str, String> {
+    match &node.value {
+        Value::Text(text) => Ok(text),
+        _ => Err(format!("{}: root.{field}: unknown type for string {}", location(node), type_name(node))),
     }
-    Ok(out)
 }
 
-struct Reader<'a> {
-    tokens: &'a [SpannedToken],
-    at: usize,
-    lines: usize,
-    source: &'a str,
+fn location(node: &Node) -> String {
+    node.position.map_or_else(|| "At -".to_owned(), |position| format!("At {position}"))
 }
 
-impl Reader<'_> {
-    fn next(&mut self) -> Option<SpannedToken> {
-        let token = self.tokens.get(self.at).cloned();
-        self.at += 1;
-        token
-    }
-
-    fn peek(&self) -> Option<&Token> {
-        self.tokens.get(self.at).map(|(token, ..)| token)
-    }
-
-    /// Returns the line and column to report for an error at the end of the input.
-    fn end(&self) -> (usize, usize) {
-        (self.lines, self.source.lines().last().unwrap_or_default().chars().count() + 2)
-    }
-
-    /// Parses `"pattern" { … }` after the `path` keyword.
-    fn rule(&mut self) -> Result<Rule, String> {
-        let pattern = match self.next() {
-            Some((Token::Text(text) | Token::Word(text), ..)) => text,
-            _ => return Err("path without a pattern".into()),
-        };
-        let mut rule = Rule::new(&pattern)?;
-        match self.next() {
-            Some((Token::Open, ..)) => {}
-            _ => return Err(format!("path {pattern:?}: expected '{{'")),
-        }
-        loop {
-            match self.next() {
-                Some((Token::Close, ..)) => return Ok(rule),
-                Some((Token::Comma, ..)) => {}
-                Some((Token::Word(key) | Token::Text(key), line, _)) => {
-                    // A block such as `allowed_parameters { … }` has no equals sign.
-                    if self.peek() == Some(&Token::Equal) {
-                        self.next();
-                        let words = self.value().map_err(|e| match key.as_str() {
-                            "capabilities" => format!("path {pattern:?}: path {pattern:?}: {e}"),
-                            _ => e,
-                        })?;
-                        let (words, is_list, line_, column) = words;
-                        if key == "capabilities" && !is_list {
-                            return Err(format!(
-                                "path {pattern:?}: path {pattern:?}: At {line_}:{column}: unknown slice type: *ast.LiteralType"
-                            ));
-                        }
-                        set(&mut rule, &key, words, line)?;
-                    } else {
-                        set(&mut rule, &key, Vec::new(), line)?;
-                    }
-                }
-                Some((other, line, column)) => {
-                    return Err(format!("At {line}:{column}: unexpected {}", other.name()));
-                }
-                None => {
-                    let (line, column) = self.end();
-                    return Err(format!("At {line}:{column}: object expected closing RBRACE got: EOF"));
-                }
-            }
-        }
-    }
-
-    /// Parses a word, number or list of words. Returns `(words, is_list, line, column)`.
-    fn value(&mut self) -> Result<(Vec<String>, bool, usize, usize), String> {
-        match self.next() {
-            Some((Token::Text(text) | Token::Word(text), line, column)) => Ok((vec![text], false, line, column)),
-            Some((Token::Number, line, column)) => Ok((Vec::new(), false, line, column)),
-            Some((Token::OpenList, line, column)) => {
-                let mut words = Vec::new();
-                loop {
-                    match self.next() {
-                        Some((Token::CloseList, ..)) => return Ok((words, true, line, column)),
-                        Some((Token::Comma, ..)) => {}
-                        Some((Token::Text(text), ..)) => words.push(text),
-                        _ => return Err("error parsing list".into()),
-                    }
-                }
-            }
-            _ => Err("expected a value".into()),
-        }
+/// Returns the Go type that OpenBao's errors name for a value.
+fn type_name(node: &Node) -> &'static str {
+    match node.value {
+        Value::Text(_) | Value::Bool => "*ast.LiteralType",
+        Value::List(_) => "*ast.ListType",
+        Value::Object(_) => "*ast.ObjectList",
     }
 }

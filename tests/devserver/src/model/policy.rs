@@ -92,10 +92,6 @@ impl Rule {
         })
     }
 
-    pub(crate) fn pattern(&self) -> String {
-        format!("{}{}", self.path, if self.prefix { "*" } else { "" })
-    }
-
     fn has_segment_wildcard(&self) -> bool {
         self.wildcards > 0
     }
@@ -152,16 +148,22 @@ impl<'a> Acl<'a> {
         }
     }
 
-    /// Returns the capabilities of the best matching rule. If `listing` is set, a rule may omit the trailing slash.
+    /// Returns the capabilities of the best matching rule. If `listing` is set, a rule may omit the trailing slash:
+    /// exact rules are tried with and without it, and then wildcard rules with and without it.
     fn best_match(&self, path: &str, listing: bool) -> Option<Capabilities> {
         let exact = |path: &str| {
             let found = self.rules.get(&(path, false)).filter(|(rule, _)| rule.is_exact());
             found.map(|(_, allowed)| *allowed)
         };
-        exact(path).or_else(|| if listing { path.strip_suffix('/').and_then(exact) } else { None }).or_else(|| {
+        let wildcard = |path: &str| {
             let fitting = self.rules.values().filter(|(rule, _)| !rule.is_exact() && rule.matches(path));
             fitting.max_by(|(a, _), (b, _)| a.rank().cmp(&b.rank())).map(|(_, allowed)| *allowed)
-        })
+        };
+        let without_slash = path.strip_suffix('/').filter(|_| listing);
+        exact(path)
+            .or_else(|| without_slash.and_then(exact))
+            .or_else(|| wildcard(path))
+            .or_else(|| without_slash.and_then(wildcard))
     }
 
     /// Returns `true` if `capability` is granted on `path`. If `sudo` is set, `sudo` must be granted too.
