@@ -218,6 +218,7 @@ impl Model {
     fn new_secret_id(&mut self, call: &Call, secret: String) -> HandlerResult {
         reject_cidr_parameters(&call.fields)?;
         let (accessor, fields) = (self.ids.uuid(), &call.fields);
+        let max_ttl = self.ttls_at(&call.mount).max;
         let role = self.role_mut(call).ok_or_else(|| no_role(call))?;
         if secret.is_empty() {
             return Err(ApiError::bad_request("missing secret_id"));
@@ -251,13 +252,15 @@ impl Model {
         if role.secrets.contains_key(&secret) {
             return Err(ApiError::wrapped(500, "failed to store secret_id: SecretID is already registered"));
         }
+        // A lookup reports the requested TTL, even if the mount caps it.
+        let lifetime = ttl.min(max_ttl);
         let data = Json::map([
             ("secret_id", Json::text(&secret)),
             ("secret_id_accessor", Json::text(&accessor)),
             ("secret_id_num_uses", Json::int(num_uses)),
-            ("secret_id_ttl", Json::int(ttl)),
+            ("secret_id_ttl", Json::int(lifetime)),
         ]);
-        let expires = (ttl > 0).then(|| later(call.now, ttl));
+        let expires = (ttl > 0).then(|| later(call.now, lifetime));
         role.secrets.insert(secret, SecretId { accessor, num_uses, ttl, created: call.now, expires, metadata });
         found(data)
     }

@@ -2,7 +2,7 @@
 
 use super::fields::Kind;
 use super::response::{ApiError, Body, HandlerResult};
-use super::token::{Token, max_ttl, new_ttl, policy_names};
+use super::token::{Token, policy_names};
 use super::{Call, Model, Op};
 use std::sync::Arc;
 
@@ -19,6 +19,7 @@ impl Model {
             return Err(ApiError::unsupported_operation());
         }
         let now = call.now;
+        let ttls = self.ttls_at(mount);
         let invalid = || ApiError::bad_request("invalid role or secret ID");
         let roles = &mut self.approle_mut(mount).ok_or_else(invalid)?.roles;
         let (name, role) = roles.iter_mut().find(|(_, role)| role.role_id == role_id).ok_or_else(invalid)?;
@@ -36,7 +37,8 @@ impl Model {
             _ => secret.num_uses -= 1,
         }
         let mut warnings = Vec::new();
-        let ttl = new_ttl(role.period, role.ttl, max_ttl([role.max_ttl, role.explicit_max]), &mut warnings);
+        let ttls = ttls.with_default(role.ttl).limited_to(role.max_ttl).limited_to(role.explicit_max);
+        let ttl = ttls.grant(role.period, &mut warnings);
         let policies = policy_names(role.policies.clone(), !role.no_default_policy);
         if policies.iter().any(|name| name == "root") {
             return Err(ApiError::bad_request("auth methods cannot create root tokens"));

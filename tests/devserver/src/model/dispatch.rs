@@ -5,6 +5,7 @@ use super::fields::Kind;
 use super::mounts::Backend;
 use super::policy::Acl;
 use super::response::{ApiError, Body, HandlerResult, Reply};
+use super::ttl::Ttls;
 use super::{Call, Model, Op, kv1};
 use crate::json::Json;
 use std::sync::Arc;
@@ -176,6 +177,12 @@ impl Model {
         Some((name.clone(), path.strip_prefix(name).unwrap_or_default()))
     }
 
+    /// Returns the current TTLs of the mount that serves `path`.
+    pub(crate) fn ttls_at(&self, path: &str) -> Ttls {
+        let mount = self.mount_of(path).and_then(|(name, _)| self.mounts.get(&name));
+        mount.map_or(Ttls::SYSTEM, |mount| mount.info.ttls())
+    }
+
     /// Returns whether the target of a write exists, or `None` for paths where OpenBao has no existence check.
     fn exists(&self, call: &Call) -> Result<Option<bool>, ApiError> {
         let Some((name, rest)) = self.mount_of(&call.path) else { return Ok(None) };
@@ -197,12 +204,13 @@ impl Model {
             return Err(ApiError::new(404, format!("no handler for route {path:?}. route entry not found.")));
         };
         let limit = self.max_entry;
+        let default_ttl = self.ttls_at(&name).default;
         match self.mounts.get_mut(&name).map(|mount| &mut mount.backend) {
             Some(Backend::Token) => self.token_endpoint(call, rest),
             Some(Backend::AppRole(_)) => self.approle_endpoint(call, &name, rest),
             Some(Backend::Database(_)) => self.database_endpoint(call, &name, rest),
             Some(Backend::Kv2(store)) => store.handle(call, rest, limit),
-            Some(Backend::Kv1(store)) => kv1::handle(store, call, rest, limit, kv1::LEASE),
+            Some(Backend::Kv1(store)) => kv1::handle(store, call, rest, limit, default_ttl),
             Some(Backend::Cubbyhole) => {
                 let owner = call.token.clone().unwrap_or_default();
                 let store = self.cubbyholes.entry(owner).or_default();

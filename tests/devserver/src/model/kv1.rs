@@ -3,13 +3,9 @@
 use super::fields::Kind;
 use super::response::{ApiError, Body, HandlerResult, Reply, found, listed};
 use super::text::parse_duration;
-use super::token::SYSTEM_TTL;
 use super::{Call, Op, kv2_list};
 use crate::json::Json;
 use std::collections::BTreeMap;
-
-/// The lease duration in KVv1 responses.
-pub(crate) const LEASE: i64 = SYSTEM_TTL;
 
 /// The values by path.
 #[derive(Clone, Debug, Default)]

@@ -5,7 +5,8 @@ use super::fields::Kind;
 use super::mounts::Backend;
 use super::response::{ApiError, Body, HandlerResult, Reply, found};
 use super::text::rfc3339;
-use super::token::{SYSTEM_TTL, capped, later, max_ttl};
+use super::token::later;
+use super::ttl::{Ttls, capped};
 use super::{Call, Model, Op};
 use crate::json::Json;
 use std::collections::BTreeMap;
@@ -15,10 +16,17 @@ use std::time::Duration;
 /// The roles of a database mount, by name.
 pub(crate) type Roles = Arc<BTreeMap<String, Role>>;
 
+/// A role's TTLs, which are 0 if unset.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Role {
     default_ttl: i64,
     max_ttl: i64,
+}
+
+impl Role {
+    fn within(self, mount: Ttls) -> Ttls {
+        mount.with_default(self.default_ttl).limited_to(self.max_ttl)
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -93,9 +101,8 @@ impl Model {
     }
 
     fn put_database_role(&mut self, call: &mut Call) -> HandlerResult {
-        let seconds = |name| call.fields.seconds(name).filter(|seconds| *seconds > 0);
-        let max_ttl = max_ttl([seconds("max_ttl").unwrap_or(0), 0]);
-        let role = Role { default_ttl: seconds("default_ttl").unwrap_or(SYSTEM_TTL).min(max_ttl), max_ttl };
+        let seconds = |name| call.fields.seconds(name).unwrap_or(0);
+        let role = Role { default_ttl: seconds("default_ttl"), max_ttl: seconds("max_ttl") };
         Arc::make_mut(self.roles(call)?).insert(call.role.clone(), role);
         Ok(Reply::NoContent)
     }
@@ -106,13 +113,15 @@ impl Model {
         let id = format!("{}/{}", call.path, self.ids.letters(24));
         let (username, password) = (format!("v-{}-{}", call.role, self.ids.letters(20)), self.ids.letters(20));
         let data = Json::object([("password", Json::Text(password)), ("username", Json::text(&username))]);
-        let (token, expires) = (call.own_token(), later(call.now, role.default_ttl));
+        let mut warnings = Vec::new();
+        let ttl = role.within(self.ttls_at(&call.mount)).grant(0, &mut warnings);
+        let (token, expires) = (call.own_token(), later(call.now, ttl));
         let mut leases = std::mem::take(&mut self.leases);
         Arc::make_mut(&mut leases).retain(|_, lease| self.is_alive(lease, call.now));
         Arc::make_mut(&mut leases)
             .insert(id.clone(), Lease { username, token, role, issued: call.now, renewed: None, expires });
         self.leases = leases;
-        Ok(Body::data(data).leased(id, role.default_ttl).into())
+        Ok(Body::data(data).leased(id, ttl).warn(warnings).into())
     }
 
     fn find_lease(&self, call: &Call, missing: &str) -> Result<(String, Lease), ApiError> {
@@ -136,15 +145,17 @@ impl Model {
 
     fn renew_lease(&mut self, call: &mut Call) -> HandlerResult {
         let (id, lease) = self.find_lease(call, "lease not found")?;
-        let wanted = call.fields.seconds("increment").filter(|seconds| *seconds > 0).unwrap_or(lease.role.default_ttl);
-        let left = later(lease.issued, lease.role.max_ttl).saturating_sub(call.now).as_secs();
+        // A lease ID starts with the path that issued it.
+        let ttls = lease.role.within(self.ttls_at(&id));
+        let wanted = ttls.with_default(call.fields.seconds("increment").unwrap_or(0)).default;
+        let left = later(lease.issued, ttls.max).saturating_sub(call.now).as_secs();
         let ttl = wanted.min(i64::try_from(left).unwrap_or(i64::MAX));
         if ttl == 0 {
             return Err(ApiError::bad_request("past the max TTL, cannot renew"));
         }
         let renewed = Lease { renewed: Some(call.now), expires: later(call.now, ttl), ..lease };
         Arc::make_mut(&mut self.leases).insert(id.clone(), renewed);
-        let warning = (ttl < wanted).then(|| capped("TTL of", wanted, ttl, "TTL value"));
+        let warning = (ttl < wanted).then(|| capped("TTL", wanted, ttl));
         Ok(Body::data(Json::Null).leased(id, ttl).warn(warning).into())
     }
 

@@ -36,6 +36,7 @@ mod response;
 mod sys;
 mod text;
 mod token;
+mod ttl;
 mod wire;
 mod wrapping;
 

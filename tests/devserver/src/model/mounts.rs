@@ -5,7 +5,7 @@ use super::fields::Kind;
 use super::ids::Ids;
 use super::response::{ApiError, Body, HandlerResult, Reply};
 use super::text::parse_duration;
-use super::token::SYSTEM_TTL;
+use super::ttl::Ttls;
 use super::{Call, Model, Op, VERSION, kv1, kv2, leases};
 use crate::json::Json;
 use std::collections::BTreeMap;
@@ -65,13 +65,9 @@ impl MountInfo {
     fn configure(&mut self, call: &Call) -> Result<(), ApiError> {
         self.local = call.fields.boolean("local").unwrap_or(false);
         for (name, value) in call.fields.map("config").unwrap_or_default() {
-            let seconds = || match &value {
-                Json::Text(text) | Json::Number(text) => parse_duration(text).map_err(ApiError::bad_request),
-                _ => Ok(0),
-            };
             match name.as_str() {
-                "default_lease_ttl" => self.default_lease = seconds()?,
-                "max_lease_ttl" => self.max_lease = seconds()?,
+                "default_lease_ttl" => set_ttl(&mut self.default_lease, &value)?,
+                "max_lease_ttl" => set_ttl(&mut self.max_lease, &value)?,
                 _ => {
                     return Err(ApiError::bad_request(format!(
                         "mount option {name:?} is not modelled by the dev server"
@@ -80,6 +76,10 @@ impl MountInfo {
             }
         }
         Ok(())
+    }
+
+    pub(crate) fn ttls(&self) -> Ttls {
+        Ttls::of_mount(self.default_lease, self.max_lease)
     }
 
     fn options(&self) -> Json {
@@ -119,12 +119,12 @@ impl MountInfo {
     }
 
     fn tuning(&self) -> Json {
-        let or_system = |ttl: i64| Json::int(if ttl > 0 { ttl } else { SYSTEM_TTL });
+        let ttls = self.ttls();
         let mut all = vec![
-            ("default_lease_ttl", or_system(self.default_lease)),
+            ("default_lease_ttl", Json::int(ttls.default)),
             ("description", Json::text(&self.description)),
             ("force_no_cache", Json::Bool(false)),
-            ("max_lease_ttl", or_system(self.max_lease)),
+            ("max_lease_ttl", Json::int(ttls.max)),
         ];
         if self.options.as_ref().is_some_and(|options| !options.is_empty()) {
             all.push(("options", self.options()));
@@ -134,6 +134,19 @@ impl MountInfo {
         }
         Json::map(all)
     }
+}
+
+/// Applies a `default_lease_ttl` or `max_lease_ttl` parameter. `system` unsets the TTL. An empty value keeps it,
+/// because OpenBao's own client sends that for each TTL that it doesn't change.
+fn set_ttl(ttl: &mut i64, value: &Json) -> Result<(), ApiError> {
+    match value {
+        Json::Text(text) if text == "system" => *ttl = 0,
+        Json::Text(text) | Json::Number(text) if !text.is_empty() => {
+            *ttl = parse_duration(text).map_err(ApiError::bad_request)?;
+        }
+        _ => {}
+    }
+    Ok(())
 }
 
 /// The parameters of a mount request.
@@ -276,15 +289,15 @@ impl Model {
         let Some(mount) = self.mounts.get_mut(name) else {
             return Err(ApiError::bad_request(format!("tune of path {name:?} failed: no mount entry found")));
         };
-        let info = Arc::make_mut(&mut mount.info);
+        // Change a copy, so that a refused request changes nothing.
+        let mut info = MountInfo::clone(&mount.info);
         for (field, value) in &call.fields.0 {
-            let seconds = || call.fields.seconds(field).unwrap_or(0);
             match field.as_str() {
                 "description" => {
                     info.description = super::fields::text(value, "").map_err(ApiError::bad_request)?;
                 }
-                "default_lease_ttl" => info.default_lease = seconds(),
-                "max_lease_ttl" => info.max_lease = seconds(),
+                "default_lease_ttl" => set_ttl(&mut info.default_lease, value)?,
+                "max_lease_ttl" => set_ttl(&mut info.max_lease, value)?,
                 // Reject KV upgrades and other settings whose effects aren't modelled.
                 "options"
                 | "audit_non_hmac_request_keys"
@@ -300,6 +313,7 @@ impl Model {
                 _ => {}
             }
         }
+        mount.info = Arc::new(info);
         Ok(Reply::NoContent)
     }
 }

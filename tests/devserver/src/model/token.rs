@@ -3,15 +3,12 @@
 use super::dispatch::Endpoint;
 use super::fields::Kind;
 use super::response::{ApiError, Body, HandlerResult, Reply, found, listed};
-use super::text::{parse_duration, rfc3339, short_duration};
+use super::text::{parse_duration, rfc3339};
 use super::{Call, Model, Op};
 use crate::json::Json;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-
-/// The system's default and maximum TTL (32 days).
-pub(crate) const SYSTEM_TTL: i64 = 768 * 3600;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Token {
@@ -242,6 +239,13 @@ impl Model {
         let fields = &call.fields;
         let own = call.own_token();
         let parent = self.tokens.get(&own).ok_or_else(ApiError::no_token)?.clone();
+        // This request has already consumed a use. OpenBao treats a token on its last use as revoked.
+        if parent.num_uses < 0 {
+            return Err(ApiError::bad_request("parent token lookup failed: no parent found"));
+        }
+        if parent.num_uses > 0 {
+            return Err(ApiError::bad_request("restricted use token cannot generate child tokens"));
+        }
         let is_root = parent.policies.iter().any(|name| name == "root");
         let sudo = is_root || self.acl_of(&own).is_some_and(|acl| acl.allows("update", &call.path, true));
         let id = fields.non_empty("id");
@@ -281,6 +285,10 @@ impl Model {
             }
             policies
         };
+        let is_root_token = policies.iter().any(|name| name == "root");
+        if is_root_token && !is_root {
+            return Err(ApiError::bad_request("root tokens may not be created without parent token being root"));
+        }
         let no_parent = orphan || fields.boolean("no_parent").unwrap_or(false);
         if no_parent && !sudo && !orphan {
             return Err(ApiError::bad_request("root or sudo privileges required to create orphan token"));
@@ -293,6 +301,9 @@ impl Model {
             },
         };
         let (explicit_max, period) = (seconds("explicit_max_ttl")?, seconds("period")?);
+        if period > 0 && !sudo {
+            return Err(ApiError::bad_request("root or sudo privileges required to create periodic token"));
+        }
         let requested_ttl = match seconds("ttl")? {
             0 => seconds("lease")?,
             ttl => ttl,
@@ -301,11 +312,15 @@ impl Model {
         if id.is_some() {
             warnings.push(CUSTOM_ID.to_owned());
         }
-        let is_root_token = policies.iter().any(|name| name == "root");
-        let ttl = match (period, requested_ttl) {
-            (0, 0) if is_root_token => 0,
-            _ => new_ttl(period, requested_ttl, max_ttl([explicit_max, 0]), &mut warnings),
+        let ttl = if is_root_token && period == 0 && requested_ttl == 0 {
+            // The mount's TTLs don't apply, so without an explicit maximum the token never expires.
+            explicit_max
+        } else {
+            self.ttls_at(&call.path).with_default(requested_ttl).limited_to(explicit_max).grant(period, &mut warnings)
         };
+        if ttl == 0 && parent.expires.is_some() {
+            return Err(ApiError::bad_request("expiring root tokens cannot create non-expiring root tokens"));
+        }
         warnings.extend(self.missing_policy_warnings(&policies));
         let id = id.unwrap_or_else(|| self.ids.token());
         if self.tokens.contains_key(&id) {
@@ -331,27 +346,6 @@ impl Model {
 
 /// OpenBao's warning for a token created with a custom ID.
 const CUSTOM_ID: &str = "Supplying a custom ID for the token uses the weaker SHA1 hashing instead of the more secure SHA2-256 HMAC for token obfuscation. SHA1 hashed tokens on the wire leads to less secure lookups.";
-
-/// Returns the smallest of `limits` and the system max TTL. A limit of 0 is ignored.
-pub(crate) fn max_ttl(limits: [i64; 2]) -> i64 {
-    limits.into_iter().filter(|max| *max > 0).fold(SYSTEM_TTL, i64::min)
-}
-
-/// Returns a new token's TTL: `period` if set, else `requested`, else `max`. Adds a warning if it is capped.
-pub(crate) fn new_ttl(period: i64, requested: i64, max: i64, warnings: &mut Vec<String>) -> i64 {
-    let (what, wanted, value) =
-        if period > 0 { ("period of", period, "period value") } else { ("TTL of", requested, "TTL value") };
-    if wanted > max {
-        warnings.push(capped(what, wanted, max, value));
-    }
-    if wanted == 0 { max } else { wanted.min(max) }
-}
-
-/// Formats the warning that a TTL was capped.
-pub(crate) fn capped(what: &str, requested: i64, max: i64, value: &str) -> String {
-    let (requested, max) = (short_duration(requested), short_duration(max));
-    format!("{what} \"{requested}\" exceeded the effective max_ttl of \"{max}\"; {value} is capped accordingly")
-}
 
 fn display_name(given: String) -> String {
     if given.is_empty() {

@@ -60,6 +60,12 @@ const KNOWN: &[KnownDifference] = &[
         reason: "OpenBao allows 10,000 levels of JSON nesting; the dev server recurses, so it allows 512",
     },
     KnownDifference {
+        name: "templated-rule",
+        versions: BOTH,
+        always: true,
+        reason: "the dev server has no identity store, so it ignores a templated rule, even a deny",
+    },
+    KnownDifference {
         name: "not-modelled",
         versions: BOTH,
         always: true,
