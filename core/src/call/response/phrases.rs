@@ -81,6 +81,13 @@ const LOGIN_DATA_IS_MISSING: &str =
 
 /// The known phrases. The first match wins.
 pub(super) static PHRASES: &[Phrase] = &[
+    // baokit's dev server always returns this with status 400. Keep it first: the message may also have a more general
+    // phrase, such as "failed to parse policy".
+    phrase_with_reason(
+        "not modelled by the dev server",
+        Code::RequestRejected,
+        "the request uses a feature that is not modelled by the dev server: test it on a real OpenBao",
+    ),
     INLINE_MFA,
     phrase(INLINE_PREFIX, Code::AuthenticationFailed),
     phrase("check-and-set parameter did not match the current version", Code::CasConflict),

@@ -17,6 +17,7 @@ mod certificates;
 mod compatibility;
 mod conformance;
 mod connections;
+mod dev_server;
 mod kv1;
 mod kv2;
 mod launcher;
