@@ -1,6 +1,7 @@
 //! Sends the same requests to the dev server and a real server. Any difference in status, headers or body fails the
 //! test unless it is listed in `KNOWN`.
 
+mod random;
 mod script;
 
 use baokit_devserver::DevServer;
