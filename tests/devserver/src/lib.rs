@@ -38,11 +38,14 @@
 //! - Not modelled: other secrets engines and auth methods, identity, audit, quotas, batch tokens,
 //!   token roles, CIDR bindings, AppRole's per-setting endpoints, parameter constraints in policies,
 //!   upgrading KV 1 to 2, and unseal keys.
+//! - Policy rules with a template are ignored, even a `deny`. Failed logins cause no lockout.
+//! - A mount's `default_lease_ttl` and `max_lease_ttl` apply, but a default above the maximum is capped instead of
+//!   refused. `sys/auth/…/tune` can only be read.
 //! - Entry size is unlimited, as in `bao server -dev`, unless you call [`model::Model::limit_entry`]. Raft
 //!   storage allows 1 MiB.
 //!
 //! Unsupported endpoints get OpenBao's response for an unknown route or plugin. An unsupported parameter
-//! that would change an endpoint's behaviour gets a 400 with an explanation; it is never silently ignored.
+//! that would change an endpoint's behaviour gets a 400 that says "not modelled by the dev server".
 //!
 //! The server is not secure: IDs are derived from a seed, and values are kept in memory unencrypted.
 
