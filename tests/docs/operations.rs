@@ -62,7 +62,8 @@ const LACKING: [(&str, &str, &str); 2] = [
 ];
 
 /// Methods that only hosts, the Secrets API and ha-cluster call, and the one behind each language's resolver.
-const FOR_HOSTS: [&str; 5] = ["call_engine", "check_login", "keep_token_alive", "leader_and_close", "read_references"];
+const FOR_HOSTS: [&str; 6] =
+    ["call_engine", "check_copy", "check_login", "keep_token_alive", "leader_and_close", "read_references"];
 
 /// Client methods that send no request.
 const LOCAL_METHODS: &[&str] = &[
