@@ -24,7 +24,7 @@ fn what_to_do(advice: &str) -> (&'static str, String) {
 }
 
 fn client() -> String {
-    let meanings = meanings("core/src/error.rs");
+    let meanings = meanings("core/src/error/code.rs");
     let mut codes = Code::ALL.to_vec();
     codes.sort_by_key(|code| code.family() as usize);
     let entries = codes.iter().map(|code| {

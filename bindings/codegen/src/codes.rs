@@ -16,7 +16,7 @@ pub(crate) struct Code {
     pub advice: String,
 }
 
-/// Returns the rows of `codes!` in core/src/error.rs.
+/// Returns the rows of `codes!` in core/src/error/code.rs.
 pub(crate) fn parse(core: &Core) -> Result<impl Iterator<Item = Code>> {
     let table = core.items.iter().find_map(|(_, item)| match item {
         Item::Macro(it) if it.mac.path.is_ident("codes") => Some(&it.mac),
