@@ -24,7 +24,7 @@ use crate::observe::{ActiveAttempt, ActiveOperation, Initiator, QueryLog, Record
 use crate::request_loop::{CallState, Input, SilenceStep, Step};
 use crate::session::Session;
 use crate::shared_request::Waiter;
-use attempt::{ConnectionGuard, KeptAttempt, OpenAttempt, OwnQuery, SendResult, Tracker};
+use attempt::{ConnectionGuard, OpenAttempt, OverdueAttempt, OwnQuery, SendResult, Tracker};
 use dpop::{ClockSkew, Sending};
 pub(crate) use race::race;
 use turn::QueueGuard;
@@ -106,41 +106,41 @@ impl SharedSession {
 }
 
 /// Drives a call to completion, executing each step on the host and feeding back the result.
-pub(crate) async fn drive<H: Host>(host: &H, shared: &SharedSession, run: &mut CallState) -> Result<ServerResponse> {
+pub(crate) async fn drive<H: Host>(host: &H, shared: &SharedSession, call: &mut CallState) -> Result<ServerResponse> {
     let send = |request| host.send(request);
     let mut driver =
-        Driver { host, shared, run, send, turn: QueueGuard::new(shared), connection: None, login_span: None };
-    let mut kept = KeptAttempt::none(shared);
+        Driver { host, shared, call, send, turn: QueueGuard::new(shared), connection: None, login_span: None };
+    let mut overdue = OverdueAttempt::none(shared);
     let mut input = Input::Start;
     loop {
         let now = host.now();
         let step = driver.next_step(now, input);
-        kept.cancel_if_outdated(driver.run);
+        overdue.cancel_if_outdated(driver.call);
         driver.update_login_span();
         // Leave the queue if the call has no request at the server, so that it doesn't hold up other requests for the
         // same secret while it sleeps or waits.
-        if !matches!(step, Step::Send(..)) && !kept.is_open() {
+        if !matches!(step, Step::Send(..)) && !overdue.is_open() {
             driver.turn.leave_queue();
         }
         input = match step {
             Step::Done(result) => return result,
             Step::Send(request, limit) => {
-                let outcome = race(kept.usable_response(), driver.send(request, now.monotonic, limit)).await;
+                let outcome = race(overdue.usable_response(), driver.send(request, now.monotonic, limit)).await;
                 match outcome {
                     Either::Left(input) | Either::Right(Outcome::Input(input)) => input,
                     Either::Right(Outcome::TimedOut(attempt, time)) => {
-                        kept.offer(host, driver.run, attempt);
+                        overdue.offer(host, driver.call, attempt);
                         let reason = format!("no response within {} ms", time.as_millis());
                         Input::Failed(Failure::new(FailureKind::Timeout, reason))
                     }
                 }
             }
             Step::Sleep(duration) => {
-                race(kept.usable_response(), driver.sleep(now.monotonic, duration)).await.into_inner()
+                race(overdue.usable_response(), driver.sleep(now.monotonic, duration)).await.into_inner()
             }
-            Step::Listen(limit) => race(kept.end(), driver.sleep(now.monotonic, limit)).await.into_inner(),
+            Step::Listen(limit) => race(overdue.end(), driver.sleep(now.monotonic, limit)).await.into_inner(),
             Step::Wait(waiter, limit) => {
-                race(kept.usable_response(), driver.wait(waiter, now.monotonic, limit)).await.into_inner()
+                race(overdue.usable_response(), driver.wait(waiter, now.monotonic, limit)).await.into_inner()
             }
             // Boxed, so that loading a credential, which is rare, doesn't enlarge the future of every operation.
             Step::Load(loader, limit) => Input::Loaded(Box::pin(loader.load(host, limit)).await),
@@ -159,7 +159,7 @@ enum Outcome<'a, H: Host, F> {
 struct Driver<'a, H: Host, S> {
     host: &'a H,
     shared: &'a SharedSession,
-    run: &'a mut CallState,
+    call: &'a mut CallState,
     /// Calls [`Host::send`]. Open attempts store its future, whose type can be named only as this closure's output.
     send: S,
     turn: QueueGuard<'a>,
@@ -170,11 +170,11 @@ struct Driver<'a, H: Host, S> {
 impl<'a, H: Host, S: Fn(Request) -> F, F: Future<Output = SendResult>> Driver<'a, H, S> {
     fn next_step(&mut self, now: Now, input: Input) -> Step {
         decide(self.host, self.shared, |session| {
-            let step = self.run.step(session, now, input);
+            let step = self.call.step(session, now, input);
             // Don't queue or coalesce requests on Cloudflare Workers. A task can be terminated there without releasing
             // its slot in the queue.
             if !self.shared.platform.is_worker {
-                self.turn.claim(session, self.run, &step, now.monotonic, self.host.wakes_across_tasks());
+                self.turn.claim(session, self.call, &step, now.monotonic, self.host.wakes_across_tasks());
             }
             step
         })
@@ -199,7 +199,7 @@ impl<'a, H: Host, S: Fn(Request) -> F, F: Future<Output = SendResult>> Driver<'a
 
     fn report_first_outage(&self, now: Duration) {
         if let Some(error) = self.shared.with(|session| session.first_outage.take()) {
-            let left = self.run.request.deadline.saturating_sub(now);
+            let left = self.call.request.deadline.saturating_sub(now);
             self.host.notice(&Notice::NotReached { error: &error.to_string(), left });
         }
     }
@@ -208,7 +208,7 @@ impl<'a, H: Host, S: Fn(Request) -> F, F: Future<Output = SendResult>> Driver<'a
     /// boxed, so that they don't enlarge the future of every operation.
     async fn send(&mut self, mut request: Request, now: Duration, limit: Duration) -> Outcome<'a, H, F> {
         let Self { host, shared, .. } = *self;
-        let deadline = self.run.request.deadline;
+        let deadline = self.call.request.deadline;
         let attempt = if self.turn.must_wait() {
             let Some(flight) = Box::pin(self.turn.wait(host, deadline)).await else { return self.replan() };
             OpenAttempt::Joined(flight)
@@ -217,9 +217,9 @@ impl<'a, H: Host, S: Fn(Request) -> F, F: Future<Output = SendResult>> Driver<'a
                 self.connection = ConnectionGuard::new(host, shared, deadline);
             }
             let login = self.login_span.as_deref();
-            let span = ActiveAttempt::start(host, &shared.recorder, login, &mut request, self.run.resend_count(), now);
+            let span = ActiveAttempt::start(host, &shared.recorder, login, &mut request, self.call.resend_count(), now);
             let mut tracker = Tracker { span, flight: self.turn.take_flight() };
-            let first_wait = self.run.first_wait(shared.platform, limit);
+            let first_wait = self.call.first_wait(shared.platform, limit);
             match dpop::send(host, &shared.clock_skew, &self.send, request, first_wait, deadline).await {
                 Sending::Finished(result) => {
                     tracker.finish(&result);
@@ -243,7 +243,7 @@ impl<'a, H: Host, S: Fn(Request) -> F, F: Future<Output = SendResult>> Driver<'a
         let mut own_query = OwnQuery::none();
         loop {
             let now = host.now().monotonic;
-            let time = match decide(host, shared, |session| self.run.on_silence(session, now, limit_end)) {
+            let time = match decide(host, shared, |session| self.call.on_silence(session, now, limit_end)) {
                 SilenceStep::TimedOut => return Outcome::TimedOut(attempt, now.saturating_sub(sent)),
                 SilenceStep::Query(query, request) => {
                     own_query = OwnQuery::new(query, QueryLog::start(&request, now), (self.send)(request));
@@ -268,21 +268,21 @@ impl<'a, H: Host, S: Fn(Request) -> F, F: Future<Output = SendResult>> Driver<'a
 
     /// Re-plans an attempt that wasn't sent: the state may have changed while it waited.
     fn replan(&mut self) -> Outcome<'a, H, F> {
-        self.run.request.undo_attempt();
+        self.call.request.undo_attempt();
         Outcome::Input(Input::Elapsed)
     }
 
     /// Updates the tracing span for logins and token renewals after a step. Ends the span if the login or renewal has
     /// finished, and starts a span if a new one has begun.
     fn update_login_span(&mut self) {
-        if let Some(result) = self.run.login_result.take() {
+        if let Some(result) = self.call.login_result.take() {
             let finished = self.login_span.take();
             if let Some(mut finished) = finished {
                 finished.end(result.err());
             }
         }
         if self.login_span.is_none()
-            && let Some(name) = self.run.login_span_name()
+            && let Some(name) = self.call.login_span_name()
         {
             let span = ActiveOperation::start(self.host, &self.shared.recorder, name, "", Initiator::Operation);
             self.login_span = Some(Box::new(span));

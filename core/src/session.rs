@@ -6,6 +6,7 @@
 pub(crate) mod breaker;
 pub(crate) mod cache;
 pub(crate) mod connections;
+mod errors;
 pub(crate) mod flights;
 pub(crate) mod index;
 pub(crate) mod kept;
@@ -79,6 +80,11 @@ pub(crate) struct Session {
     /// The active safety rules. Only the simulator disables any.
     pub rules: Rules,
     pub namespace: Option<Arc<str>>,
+    /// Whether the client's provider is HashiCorp Vault.
+    is_for_vault: bool,
+    is_via_secrets_api: bool,
+    /// `true` until a request succeeds. Until then, a path in a node's address may be what causes an error.
+    pub may_have_stray_path: bool,
     /// The extra request headers from the `headers` setting.
     pub headers: Vec<Header>,
     /// Whether the client was closed. If so, every step of the request loop fails.
@@ -91,17 +97,12 @@ pub(crate) struct Session {
 
 impl Session {
     pub fn new(settings: &Settings, credential: Option<Credential>, platform: Platform) -> Self {
-        let mut nodes = Nodes::new(settings.nodes().iter().cloned());
-        // A Secrets API's errors have its own codes, so a wrong path can't look like a missing secret.
-        nodes.may_have_stray_path = !settings.is_via_secrets_api();
-        nodes.is_for_vault = settings.provider() == Provider::HashiCorp;
-        nodes.namespace = settings.namespace().filter(|_| !settings.is_via_secrets_api()).map(Into::into);
         let mut login = credential.as_ref().map(Login::from).unwrap_or_default();
         if let Some(setting) = &settings.sources().credential_file {
             login.set_file_setting(setting);
         }
         Self {
-            nodes,
+            nodes: Nodes::new(settings.nodes().iter().cloned()),
             connections: Connections::default(),
             timeouts: Timeouts::default(),
             tokens: Tokens::new(login, settings.renewal_threshold()),
@@ -121,6 +122,10 @@ impl Session {
             queues: Queues::new(settings.max_concurrent()),
             rules: Rules::default(),
             namespace: settings.namespace().map(Into::into),
+            is_for_vault: settings.provider() == Provider::HashiCorp,
+            is_via_secrets_api: settings.is_via_secrets_api(),
+            // A Secrets API's errors have its own codes, so a wrong path can't look like a missing secret.
+            may_have_stray_path: !settings.is_via_secrets_api(),
             headers: settings.headers().to_vec(),
             closed: false,
             finished: Vec::new(),

@@ -91,18 +91,18 @@ impl<H: Host, F: Future<Output = SendResult>> OpenAttempt<'_, H, F> {
 }
 
 /// The call's oldest [overdue](Overdue) attempt, if it is still open.
-pub(super) struct KeptAttempt<'a, H: Host, F> {
+pub(super) struct OverdueAttempt<'a, H: Host, F> {
     shared: &'a SharedSession,
-    open: Option<Kept<'a, H, F>>,
+    open: Option<Pending<'a, H, F>>,
 }
 
-struct Kept<'a, H: Host, F> {
+struct Pending<'a, H: Host, F> {
     attempt: OpenAttempt<'a, H, F>,
     overdue: Box<Overdue>,
     _connection: Option<ConnectionGuard<'a>>,
 }
 
-impl<'a, H: Host, F: Future<Output = SendResult>> KeptAttempt<'a, H, F> {
+impl<'a, H: Host, F: Future<Output = SendResult>> OverdueAttempt<'a, H, F> {
     pub fn none(shared: &'a SharedSession) -> Self {
         Self { shared, open: None }
     }
@@ -112,34 +112,34 @@ impl<'a, H: Host, F: Future<Output = SendResult>> KeptAttempt<'a, H, F> {
     }
 
     /// Keeps the call's last attempt, which has timed out, unless an older one is open. Otherwise cancels it.
-    pub fn offer(&mut self, host: &H, run: &CallState, mut attempt: OpenAttempt<'a, H, F>) {
+    pub fn offer(&mut self, host: &H, call: &CallState, mut attempt: OpenAttempt<'a, H, F>) {
         if let OpenAttempt::Sent(_, tracker) = &mut attempt {
             tracker.span.record_timeout();
         }
         let scope = limit_scope(self.shared);
         if !self.is_open() && self.shared.with(|session| session.connections.has_spare(scope)) {
-            let _connection = ConnectionGuard::new(host, self.shared, run.request.deadline);
-            self.open = run.overdue().map(|overdue| Kept { attempt, overdue, _connection });
+            let _connection = ConnectionGuard::new(host, self.shared, call.request.deadline);
+            self.open = call.overdue().map(|overdue| Pending { attempt, overdue, _connection });
         }
     }
 
     /// Cancels the attempt if the call has moved on to another request or token.
-    pub fn cancel_if_outdated(&mut self, run: &CallState) {
-        self.open.take_if(|kept| !run.awaits(&kept.overdue));
+    pub fn cancel_if_outdated(&mut self, call: &CallState) {
+        self.open.take_if(|open| !call.awaits(&open.overdue));
     }
 
     /// Waits for a response that the call can use. Never completes if the attempt ends in another way.
     pub async fn usable_response(&mut self) -> Input {
-        let Some(kept) = &mut self.open else { return pending().await };
-        let result = kept.attempt.result().await;
+        let Some(open) = &mut self.open else { return pending().await };
+        let result = open.attempt.result().await;
         let Some(late) = self.finish(result) else { return pending().await };
         late
     }
 
     /// Waits for the attempt to end. Returns its response if the call can use it, and [`Input::Elapsed`] otherwise.
     pub async fn end(&mut self) -> Input {
-        let Some(kept) = &mut self.open else { return Input::Elapsed };
-        let result = kept.attempt.result().await;
+        let Some(open) = &mut self.open else { return Input::Elapsed };
+        let result = open.attempt.result().await;
         self.finish(result).unwrap_or(Input::Elapsed)
     }
 

@@ -37,14 +37,14 @@ impl<'a> QueueGuard<'a> {
     /// Decides whether the request in `step` can be sent now. The call joins an identical read that is in flight, or
     /// enters the secret's queue. Unless it [must wait](Self::must_wait) for either, a read is registered as a new
     /// flight that others can join. Flights need `can_wake`, because their end wakes the tasks that have joined.
-    pub fn claim(&mut self, session: &mut Session, run: &CallState, step: &Step, now: Duration, can_wake: bool) {
+    pub fn claim(&mut self, session: &mut Session, call: &CallState, step: &Step, now: Duration, can_wake: bool) {
         // Record how many flights had started when this read began. It must not use the response of any of them,
         // because that could miss a change that has completed since.
         let flights_so_far = if session.rules.is_active(Rule::SharedReadIsFresh) { session.flights.count() } else { 0 };
         let earlier_flights = *self.earlier_flights.get_or_insert(flights_so_far);
         let Step::Send(request, limit) = step else { return };
 
-        let key = run.flight_key().filter(|_| can_wake);
+        let key = call.flight_key().filter(|_| can_wake);
         self.joined = key.as_ref().and_then(|key| session.flights.join(key, earlier_flights, now, *limit));
 
         // The queue keeps many concurrent reads of one secret from deadlocking an OpenBao node. A single read can't

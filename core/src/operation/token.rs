@@ -74,9 +74,9 @@ impl<H: Host> Client<H> {
             let sent = self.host.now();
             let call = self.in_login_namespace(call::auth::renew_self(increment)?);
             let operation = self.begin();
-            let (response, run) = operation.route_and_send(&call.spec).await?;
-            let (renewal, run) = operation.annotate_result(call.parse(response), run)?;
-            if let Some(generation) = run.generation {
+            let (response, summary) = operation.route_and_send(&call.spec).await?;
+            let (renewal, summary) = operation.annotate_result(call.parse(response), summary)?;
+            if let Some(generation) = summary.generation {
                 let jitter = self.jitter();
                 self.shared
                     .with(|session| session.tokens.record_renewal_by_caller(generation, renewal.clone(), sent, jitter));
@@ -289,8 +289,8 @@ impl<H: Host> Operation<'_, H> {
 
     /// Like [`Self::run`], for a call that is safe to repeat, and whose response must come from the leader.
     async fn run_at_leader<T>(&self, call: Call<T>) -> Result<T> {
-        let (response, run) = self.send_read(&call.spec, Route::Leader, None).await?;
-        call.parse(response).map_err(|error| self.annotate_error(&run, error))
+        let (response, summary) = self.send_read(&call.spec, Route::Leader, None).await?;
+        call.parse(response).map_err(|error| self.annotate_error(&summary, error))
     }
 }
 

@@ -144,7 +144,7 @@ impl RetryingRequest {
 
     /// Adds the node and the number of attempts to an error.
     pub fn with_node(&self, session: &Session, error: Error) -> Error {
-        session.nodes.annotate_error(error, self.attempt.node, self.attempts)
+        session.annotate_error(error, self.attempt.node, self.attempts)
     }
 
     /// Returns `true` if the response's cluster index equals the index that the attempt required.
@@ -334,6 +334,6 @@ impl RetryingRequest {
             .about(self.spec.path().to_owned())
             .with_reason(Reason::Outage(cause.as_cause_of(effect).into()))
             .advised_like(cause);
-        Some(session.nodes.annotate_error(error, *node, 0))
+        Some(session.annotate_error(error, *node, 0))
     }
 }

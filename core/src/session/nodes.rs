@@ -1,11 +1,9 @@
 //! The cluster's nodes, and the order in which they are tried.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use super::liveness::Liveness;
 use crate::config::{Origin, Scheme};
-use crate::error::{Code, Error};
 
 /// A node's index in the list of URLs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,9 +14,6 @@ const WORST_RANK: u8 = 3;
 
 /// How long reads avoid the client's preferred node after it has failed. See [`Nodes::home_node`].
 const HOME_RETRY_DELAY: Duration = Duration::from_secs(30);
-
-const STRAY_PATH_ADVICE: &str = "the server's address has a path, and no request to it has succeeded: remove that \
-    path unless a reverse proxy needs it";
 
 /// The configured nodes. The client sticks to the node that responded last, because its connection is open. A failed
 /// node is tried last, until the others fail too.
@@ -38,12 +33,6 @@ pub(crate) struct Nodes {
     pub never_responded: bool,
     /// `true` until a request succeeds, or until the host has been warned of an outage.
     pub warns_of_outage: bool,
-    /// Whether the client's provider is HashiCorp Vault.
-    pub is_for_vault: bool,
-    /// The namespace that errors name.
-    pub namespace: Option<Arc<str>>,
-    /// `true` until a request succeeds. Until then, a path in a node's address may be what causes an error.
-    pub may_have_stray_path: bool,
     /// The randomly chosen node that serves this client's reads if the consistency setting is `session`.
     home: Option<NodeId>,
     /// When a read tries the home node again, if it has failed.
@@ -85,9 +74,6 @@ impl Nodes {
             disconnect: None,
             never_responded: true,
             warns_of_outage: true,
-            is_for_vault: false,
-            namespace: None,
-            may_have_stray_path: true,
             home: None,
             home_retry_at: None,
         }
@@ -154,14 +140,6 @@ impl Nodes {
 
     pub fn origin(&self, id: NodeId) -> Option<&Origin> {
         self.list.get(id.0).map(|node| &node.origin)
-    }
-
-    /// Adds the node's address and the number of attempts to an error.
-    pub fn annotate_error(&self, error: Error, node: Option<NodeId>, attempts: u32) -> Error {
-        let error = error.for_vault(self.is_for_vault);
-        let Some(origin) = node.and_then(|node| self.origin(node)) else { return error };
-        let error = error.at(origin.as_str(), attempts).with_namespace(self.namespace.as_ref());
-        if self.may_have_stray_path && !origin.prefix().is_empty() { explain_stray_path(error) } else { error }
     }
 
     pub fn find(&self, origin: &Origin) -> Option<NodeId> {
@@ -283,24 +261,6 @@ impl Nodes {
     fn move_to_back(&mut self, id: NodeId) {
         self.order.retain(|other| *other != id);
         self.order.push(id);
-    }
-}
-
-/// Points to the path in a node's address if it could have caused `error`. OpenBao responds to `/secret/v1/…` as for a
-/// missing secret, and to `/v1/kv/v1/…` as for a missing mount.
-fn explain_stray_path(error: Error) -> Error {
-    match error.code() {
-        _ if error.known_cause().is_some() => error,
-        Code::NotFound | Code::MountNotFound | Code::NotSupported | Code::UnsupportedEngine => {
-            error.with_advice(STRAY_PATH_ADVICE)
-        }
-        // These are just as likely behind a reverse proxy, so keep their own advice.
-        Code::SecretNotFound
-        | Code::VersionNotFound
-        | Code::PermissionDenied
-        | Code::MalformedAnswer
-        | Code::PathRewritten => error.with_hint(STRAY_PATH_ADVICE),
-        _ => error,
     }
 }
 

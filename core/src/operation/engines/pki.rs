@@ -143,7 +143,7 @@ impl<H: Host> Operation<'_, H> {
     pub(super) async fn call_pki(&self, call: Call<SecretValue>) -> Result<SecretValue> {
         let generates_leases = self.with_session(|session| session.leases.role_generates_leases(call.spec.path()));
         let parent = if generates_leases { self.ensure_fresh_token().await.ok() } else { None };
-        let (document, run) = self.send(&call, Route::Any).await?;
+        let (document, summary) = self.send(&call, Route::Any).await?;
         let mut fields = EngineAction::Issue.flatten_response(document);
         let granted = fields.expose().get("lease_duration").and_then(Value::as_u64).unwrap_or_default();
         let mut duration = granted;
@@ -151,7 +151,7 @@ impl<H: Host> Operation<'_, H> {
             self.with_session(|session| session.leases.record_role_generates_leases(call.spec.path()));
             let remaining = match parent {
                 Some(parent) => parent.remaining(self.client.host.now()),
-                None => self.token_lifetime(run.generation).await,
+                None => self.token_lifetime(summary.generation).await,
             };
             duration = remaining.map_or(granted, |remaining| remaining.as_secs().clamp(1, granted));
         }

@@ -78,10 +78,10 @@ impl<H: Host> DirectBackend<'_, H> {
         }
         let operation = deadline.map_or_else(|| self.0.begin(), |deadline| self.0.begin_with_deadline(deadline));
         let uri = admitted.uri();
-        let (secret, run) = operation.read_secret(uri, options).await?;
+        let (secret, summary) = operation.read_secret(uri, options).await?;
         match uri.fragment() {
             Some(fragment) => {
-                extract_fragment(secret, &fragment, uri).map_err(|error| operation.annotate_error(&run, error))
+                extract_fragment(secret, &fragment, uri).map_err(|error| operation.annotate_error(&summary, error))
             }
             None => Ok(secret),
         }

@@ -158,14 +158,14 @@ impl<H: Host> Client<H> {
         };
         let now = self.host.now();
         match result {
-            Ok((secret, run)) => {
+            Ok((secret, summary)) => {
                 let mut jitter = [0; 8];
                 self.host.random(&mut jitter);
                 let secret = Arc::new(CachedSecret::from(secret));
                 let jitter = u64::from_ne_bytes(jitter);
                 self.shared.with(|session| {
                     let last_seen = session.seen.get(query.path);
-                    session.cache.put(&guard.read, &secret, run.served_by, last_seen, (fetched, now), jitter);
+                    session.cache.put(&guard.read, &secret, summary.served_by, last_seen, (fetched, now), jitter);
                 });
                 Ok(secret)
             }

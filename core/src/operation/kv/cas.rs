@@ -47,8 +47,8 @@ impl CasState {
     }
 
     /// Creates the state of a write that replaces whichever version the read `run` has found.
-    pub fn from_read(base: Observation, run: &CallSummary, on_conflict: OnConflict) -> Self {
-        let source = if run.served_by >= ServedBy::Leader { CasSource::Leader } else { CasSource::AnyNode };
+    pub fn from_read(base: Observation, summary: &CallSummary, on_conflict: OnConflict) -> Self {
+        let source = if summary.served_by >= ServedBy::Leader { CasSource::Leader } else { CasSource::AnyNode };
         Self { base, in_doubt: false, on_conflict, source }
     }
 
@@ -147,7 +147,7 @@ impl<H: Host> Operation<'_, H> {
             cas.base.created.or_else(|| self.with_session(|session| session.seen.creation_time_hash(key, previous)));
         loop {
             let seen_revision = self.with_session(|session| session.seen.revision());
-            let (response, run) = match self.send(call, Route::Leader).await {
+            let (response, summary) = match self.send(call, Route::Leader).await {
                 Ok(result) => result,
                 // A proxy may drop the connection of every PATCH, and browsers aren't allowed to send one. So report a
                 // PATCH without a response as rejected, and let the caller fall back to a POST.
@@ -157,25 +157,25 @@ impl<H: Host> Operation<'_, H> {
                 }
                 Err(error) => return Err(self.clean_up_kv1_write(at, error.indeterminate_if(cas.in_doubt)).await),
             };
-            cas.in_doubt |= run.in_doubt;
+            cas.in_doubt |= summary.in_doubt;
             let written = match response {
                 WriteResponse::Version(written) => Some(written),
                 WriteResponse::Mismatch(error) => {
-                    self.resolve_mismatch(at, data, *cas, self.annotate_error(&run, error)).await?
+                    self.resolve_mismatch(at, data, *cas, self.annotate_error(&summary, error)).await?
                 }
                 WriteResponse::PatchRejected(error) => {
-                    return Ok(CasWriteResult::PatchRejected(self.annotate_error(&run, error)));
+                    return Ok(CasWriteResult::PatchRejected(self.annotate_error(&summary, error)));
                 }
             };
             let Some(written) = written else {
                 // The leader's newest version still equals `cas`, so the mismatch came from a stale node.
-                self.avoid_lagging_node(&run, key, cas.in_doubt).await?;
+                self.avoid_lagging_node(&summary, key, cas.in_doubt).await?;
                 continue;
             };
             let version = written.version();
             if Some(version) != previous.checked_add(1) {
                 let reason = format!("the server reported version {version} for a write after version {previous}");
-                return Err(self.unknown_outcome_error(&run, key, reason));
+                return Err(self.unknown_outcome_error(&summary, key, reason));
             }
             self.record_written(at, key, &written, seen_revision);
             return Ok(CasWriteResult::Written(written));
@@ -198,8 +198,8 @@ impl<H: Host> Operation<'_, H> {
         let is_checkable = before.version > 0;
         let written = match self.send_once(call, is_checkable).await {
             Ok((WriteResponse::Version(written), _)) => written,
-            Ok((WriteResponse::Mismatch(error) | WriteResponse::PatchRejected(error), run)) => {
-                return Err(self.annotate_error(&run, error));
+            Ok((WriteResponse::Mismatch(error) | WriteResponse::PatchRejected(error), summary)) => {
+                return Err(self.annotate_error(&summary, error));
             }
             Err(error) if error.code() == Code::Indeterminate => match self.read_version_strong(at, None).await {
                 // An older version with equal data doesn't prove that this write was applied.
@@ -220,25 +220,25 @@ impl<H: Host> Operation<'_, H> {
 
     /// Handles a node that rejected a correct `cas`: marks it as possibly stale, so that later requests avoid it, and
     /// waits briefly for it to catch up. Fails if there is no time left to retry.
-    pub(super) async fn avoid_lagging_node(&self, run: &CallSummary, path: &str, in_doubt: bool) -> Result<()> {
-        self.mark_suspect(run);
+    pub(super) async fn avoid_lagging_node(&self, summary: &CallSummary, path: &str, in_doubt: bool) -> Result<()> {
+        self.mark_suspect(summary);
         let may_retry = self.wait_to_retry().await;
         if may_retry {
             return Ok(());
         }
         let reason = "a lagging node rejected the change although the version is current";
-        let error = self.annotate_error(run, Error::new(Code::StaleRead).about(path.to_owned()).because(reason));
+        let error = self.annotate_error(summary, Error::new(Code::StaleRead).about(path.to_owned()).because(reason));
         Err(error.indeterminate_if(in_doubt))
     }
 
     /// Returns the error for a change whose outcome is unknown.
     pub(super) fn unknown_outcome_error(
         &self,
-        run: &CallSummary,
+        summary: &CallSummary,
         path: &str,
         reason: impl Into<Cow<'static, str>>,
     ) -> Error {
-        self.annotate_error(run, Error::new(Code::Indeterminate).about(path.to_owned()).because(reason))
+        self.annotate_error(summary, Error::new(Code::Indeterminate).about(path.to_owned()).because(reason))
     }
 
     /// After a version mismatch, checks at the leader whether an earlier attempt of the write succeeded, and returns
@@ -262,7 +262,8 @@ impl<H: Host> Operation<'_, H> {
         let may_be_own_write = |newest: &VersionState| checks_resend && state.may_have_written(data, newest);
         if !in_doubt && on_conflict == OnConflict::StartOver {
             let read = Read::for_base(at, None, Guarantee::Version);
-            let (plain, _) = self.read_monotonic(&read).await.map_err(|error| error.indeterminate_if(checks_resend))?;
+            let plain =
+                self.read_monotonic(&read).await.map_err(|error| error.indeterminate_if(checks_resend))?.response;
             let version = plain.observation().version;
             if version > cas && !may_be_own_write(&plain.version_state()) {
                 return Err(mismatch.because(conflict(version)));

@@ -96,8 +96,8 @@ impl<H: Host> Operation<'_, H> {
     }
 
     /// Returns `true` if a deposed leader may have served the read.
-    fn may_be_from_deposed_leader(&self, run: &CallSummary) -> bool {
-        if run.served_by == ServedBy::ConfirmedLeader {
+    fn may_be_from_deposed_leader(&self, summary: &CallSummary) -> bool {
+        if summary.served_by == ServedBy::ConfirmedLeader {
             return false;
         }
         self.with_session(|session| {
@@ -107,17 +107,18 @@ impl<H: Host> Operation<'_, H> {
     }
 
     /// Returns `true` if a change can build on this response without confirming it with a strong read.
-    pub(super) fn meets_guarantee(&self, read: &Read<'_>, (response, run): &ReadResult) -> bool {
+    pub(super) fn meets_guarantee(&self, read: &Read<'_>, result: &ReadResult) -> bool {
+        let ReadResult { response, summary } = result;
         let strategy = self.strategy_for(read);
         if !strategy.is_for_change() {
             return true;
         }
-        if run.served_by < ServedBy::Leader {
+        if summary.served_by < ServedBy::Leader {
             // A standby's "not found" is safe to build on: if the secret does exist, the write's `cas=0` fails.
             return strategy.route == Some(Route::LeaderIfFound) && response.is_missing();
         }
         let writes_keys_back = strategy.confirms_keys && has_other_keys(response, read.replaced_key);
-        !(writes_keys_back && self.may_be_from_deposed_leader(run))
+        !(writes_keys_back && self.may_be_from_deposed_leader(summary))
     }
 
     /// Returns the state that a change should build on. That is `plain`, the result of an ordinary read, if it is safe
@@ -125,7 +126,7 @@ impl<H: Host> Operation<'_, H> {
     pub(super) async fn confirm_base(&self, read: &Read<'_>, plain: ReadResult) -> Result<ReadResult> {
         let strategy = self.strategy_for(read);
         let now = self.now();
-        let has_data = matches!(plain.0, ReadResponse::Version(VersionState::Data(_)));
+        let has_data = matches!(plain.response, ReadResponse::Version(VersionState::Data(_)));
         let is_blocked = self.with_session(|session| session.leader.is_wrapping_blocked(now));
         if self.meets_guarantee(read, &plain) || is_blocked {
             return Ok(plain);
@@ -135,7 +136,7 @@ impl<H: Host> Operation<'_, H> {
         // the node may be a healthy standby, and waiting wouldn't help.
         let standbys_wrap = self.with_session(|session| session.leader.standbys_forward_wrapped());
         let needs_leader =
-            plain.1.served_by == ServedBy::Leader || (standbys_wrap && has_data && strategy.confirms_keys);
+            plain.summary.served_by == ServedBy::Leader || (standbys_wrap && has_data && strategy.confirms_keys);
         let accepts_standby = !needs_leader;
         let confirmed = self.read_confirmed(read, accepts_standby, None).await;
         let (result, blocked_for) = match confirmed {
@@ -146,7 +147,7 @@ impl<H: Host> Operation<'_, H> {
             }
             Err(error) if blocks_wrapping(&error) => (plain, WRAPPING_RETRY_INTERVAL),
             confirmed => {
-                self.evict_outdated(read, confirmed.as_ref().map(|(response, _)| response));
+                self.evict_outdated(read, confirmed.as_ref().map(|result| &result.response));
                 // Standbys of 2.6.2 and later fail to forward a wrapped read only during an election. Don't block later
                 // strong reads because of such a failure: they matter most right after an election, when a deposed
                 // leader is most likely to respond.
@@ -156,7 +157,7 @@ impl<H: Host> Operation<'_, H> {
                 (confirmed?, WRAPPING_RETRY_INTERVAL)
             }
         };
-        if !self.meets_guarantee(read, &result) && !result.0.is_missing() {
+        if !self.meets_guarantee(read, &result) && !result.response.is_missing() {
             let is_first = self.with_session(|session| session.leader.block_wrapping(now.saturating_add(blocked_for)));
             if is_first {
                 self.client.host.notice(&Notice::WrappingUnavailable);

@@ -53,9 +53,10 @@ impl<H: Host> Operation<'_, H> {
                 .parse(spec, |mut document| Some(document.take("data")).filter(|data| data.expose().is_object()))
                 .map(Some)
         })?;
-        let (response, run) = self.send_consistent_read(&call.spec).await?;
+        let (response, summary) = self.send_consistent_read(&call.spec).await?;
         let missing = || Error::new(Code::SecretNotFound).about(uri.to_string()).caused_by(Cause::MissingInKv1);
-        let (value, _) = self.annotate_result(call.parse(response).and_then(|value| value.ok_or_else(missing)), run)?;
+        let (value, _) =
+            self.annotate_result(call.parse(response).and_then(|value| value.ok_or_else(missing)), summary)?;
         Ok(Secret::new(0, value))
     }
 }

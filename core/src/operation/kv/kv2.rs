@@ -4,7 +4,7 @@
 
 use super::cas::CasState;
 use super::list::{Pages, Scan};
-use super::read::{Read, require_data};
+use super::read::{Read, ReadResult, require_data};
 use super::review::Review;
 use super::secrets::require_object;
 use super::{Change, Client, ReadOptions};
@@ -255,9 +255,10 @@ impl<H: Host> Client<H> {
     ) -> Result<Secret> {
         check_versions(version.as_slice())?;
         let operation = self.begin();
-        let (read, run) = operation.read(&Read::with_options(at, version, call, options)).await?;
+        let ReadResult { response: read, summary } =
+            operation.read(&Read::with_options(at, version, call, options)).await?;
         require_data(read.version_state(), at, &at.key(), version)
-            .map_err(|error| operation.annotate_error(&run, error))
+            .map_err(|error| operation.annotate_error(&summary, error))
     }
 
     /// Reads the settings of a KVv2 mount. Endpoint: `GET mount/config`.

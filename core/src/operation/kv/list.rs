@@ -323,7 +323,7 @@ impl<H: Host> Operation<'_, H> {
         }
         let call = list::list(folder, part, Some("\u{10FFFF}"), PageSize::Allowed);
         match self.send(&call, Route::Any).await {
-            Ok((None, run)) => Err(self.annotate_error(&run, approval::dropped_request_error(&call.spec))),
+            Ok((None, summary)) => Err(self.annotate_error(&summary, approval::dropped_request_error(&call.spec))),
             Err(error) if error.is_retryable() => Err(error),
             _ => Ok(()),
         }

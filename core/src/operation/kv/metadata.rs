@@ -36,7 +36,7 @@ impl<H: Host> Operation<'_, H> {
         let mut guarantee = if mode == UpdateMode::Merge { Guarantee::Version } else { Guarantee::VersionOrMissing };
         let mut rounds = Rounds::new(self.now());
         loop {
-            let (held, run) = match self.read_metadata(at, guarantee).await {
+            let (held, summary) = match self.read_metadata(at, guarantee).await {
                 // Without the stored metadata, a `POST` could discard custom keys or create the secret.
                 Err(error) if is_read_denied(&error) && mode == UpdateMode::Merge && change.resets_expiry() => {
                     return Err(error.with_advice(RESET_ADVICE));
@@ -51,7 +51,7 @@ impl<H: Host> Operation<'_, H> {
             if held.is_none() {
                 self.check_mount(at).await?;
             }
-            let version = match self.metadata_version(at, held.as_deref(), &run) {
+            let version = match self.metadata_version(at, held.as_deref(), &summary) {
                 // The server doesn't version metadata, and the caller allows an unguarded change.
                 Err(_) if cas.is_none() && change.is_unguarded() => None,
                 version => Some(version?),
@@ -60,13 +60,13 @@ impl<H: Host> Operation<'_, H> {
                 && cas != version
             {
                 if guarantee == Guarantee::Strong {
-                    return Err(self.annotate_error(&run, conflict_error(at, version, cas)));
+                    return Err(self.annotate_error(&summary, conflict_error(at, version, cas)));
                 }
                 guarantee = Guarantee::Strong;
                 continue;
             }
             if held.is_none() && mode == UpdateMode::Merge {
-                return Err(self.annotate_error(&run, not_found_error(at)));
+                return Err(self.annotate_error(&summary, not_found_error(at)));
             }
             let done = match held.filter(|_| mode == UpdateMode::Merge) {
                 Some(base) => self.merge_metadata(at, change, version, &base).await,
@@ -141,9 +141,9 @@ impl<H: Host> Operation<'_, H> {
         let _invalidation = self.invalidate_on_drop(at);
         let mut in_doubt = false;
         loop {
-            let (changed, run) =
+            let (changed, summary) =
                 self.send(&call, Route::Leader).await.map_err(|error| error.indeterminate_if(in_doubt))?;
-            in_doubt |= run.in_doubt;
+            in_doubt |= summary.in_doubt;
             match changed {
                 MetadataResponse::Done => return Ok(call.spec.method),
                 MetadataResponse::Mismatch => {}
@@ -151,41 +151,41 @@ impl<H: Host> Operation<'_, H> {
                     // Falling back is safe even if a PATCH response was lost: both requests have the same `cas`, so at
                     // most one is applied.
                     let Some(base) = base.take() else {
-                        return Err(self.annotate_error(&run, error).indeterminate_if(in_doubt));
+                        return Err(self.annotate_error(&summary, error).indeterminate_if(in_doubt));
                     };
                     call = change.merge_with(base.custom_metadata()).call(at, UpdateMode::Replace, cas)?;
                     continue;
                 }
             }
             // Without `cas`, a rejection can only mean that a patch found no secret.
-            let Some(cas) = cas else { return Err(self.annotate_error(&run, not_found_error(at))) };
+            let Some(cas) = cas else { return Err(self.annotate_error(&summary, not_found_error(at))) };
             let mark_indeterminate = |error: Error| error.indeterminate_if(in_doubt);
             let (held, strong_run) = match self.read_metadata(at, Guarantee::Strong).await {
                 // Without read permission, the mismatch can't be verified.
                 Err(error) if error.code() == Code::PermissionDenied && !in_doubt => {
-                    return Err(self.annotate_error(&run, Error::new(Code::CasConflict).about(at.metadata_path())));
+                    return Err(self.annotate_error(&summary, Error::new(Code::CasConflict).about(at.metadata_path())));
                 }
                 result => result.map_err(mark_indeterminate)?,
             };
             let version = self.metadata_version(at, held.as_deref(), &strong_run).map_err(mark_indeterminate)?;
             if held.is_none() && mode == UpdateMode::Merge {
-                return Err(self.annotate_error(&run, mark_indeterminate(not_found_error(at))));
+                return Err(self.annotate_error(&summary, mark_indeterminate(not_found_error(at))));
             }
             if version != cas {
                 let is_next = in_doubt && Some(version) == cas.checked_add(1);
                 if is_next && held.is_some_and(|held| change.is_applied_to(&held, mode)) {
                     return Ok(call.spec.method);
                 }
-                return Err(self.annotate_error(&run, mark_indeterminate(conflict_error(at, version, cas))));
+                return Err(self.annotate_error(&summary, mark_indeterminate(conflict_error(at, version, cas))));
             }
-            self.avoid_lagging_node(&run, &at.metadata_path(), in_doubt).await?;
+            self.avoid_lagging_node(&summary, &at.metadata_path(), in_doubt).await?;
         }
     }
 
     /// Returns the metadata version to use as `metadata_cas`, or 0 if there is no metadata.
-    fn metadata_version(&self, at: SecretLocation<'_>, held: Option<&Metadata>, run: &CallSummary) -> Result<u64> {
+    fn metadata_version(&self, at: SecretLocation<'_>, held: Option<&Metadata>, summary: &CallSummary) -> Result<u64> {
         let version = held.map_or(Ok(0), |held| held.versions().metadata_cas(at));
-        version.map_err(|error| self.annotate_error(run, error))
+        version.map_err(|error| self.annotate_error(summary, error))
     }
 
     /// Deletes the key with all its versions.
@@ -203,7 +203,7 @@ impl<H: Host> Operation<'_, H> {
             // Expect the deletion before sending it: a concurrent read can find the key missing before the response to
             // the deletion arrives.
             self.with_session(|session| session.seen.expect_deletion(key, true));
-            let ((), run) = self.send(&call, Route::Leader).await.inspect_err(|error| {
+            let ((), summary) = self.send(&call, Route::Leader).await.inspect_err(|error| {
                 self.with_session(|session| session.seen.expect_deletion(key, error.code() == Code::Indeterminate));
             })?;
             if before.version > 0 {
@@ -211,20 +211,20 @@ impl<H: Host> Operation<'_, H> {
                     session.seen.record_availability(key, &[before.version], Availability::Deleted)
                 });
             }
-            if run.is_current {
+            if summary.is_current {
                 return Ok(());
             }
             let held = self.read_version_strong(at, None).await;
             let held =
                 held.map(|held| if matches!(held, VersionState::Nothing) { None } else { Some(held.observation()) });
             let Some(newest) = assume_applied_if_denied(held)? else { return Ok(()) };
-            self.mark_suspect(&run);
+            self.mark_suspect(&summary);
             // Repeat the deletion only if the newest version is the one seen before it. Any other version may belong to
             // a recreated key.
             let is_same = newest.version == before.version && newest.created == before.created;
             if !is_same || !self.wait_to_retry().await {
                 let reason = format!("version {} exists; the secret may have been recreated", newest.version);
-                return Err(self.unknown_outcome_error(&run, key, reason));
+                return Err(self.unknown_outcome_error(&summary, key, reason));
             }
         }
     }

@@ -55,10 +55,10 @@ impl<H: Host> Operation<'_, H> {
         let find = mount::find(mount);
         let found = self.send_consistent_read(&find.spec).await;
         let is_truncated = found.as_ref().is_ok_and(|(response, _)| response.is_truncated());
-        let is_kv2 = match found.and_then(|(response, run)| self.annotate_result(find.parse(response), run)) {
-            Ok((found, run)) if !self.is_mounted_at(&found, mount) => {
+        let is_kv2 = match found.and_then(|(response, summary)| self.annotate_result(find.parse(response), summary)) {
+            Ok((found, summary)) if !self.is_mounted_at(&found, mount) => {
                 let error = Error::new(Code::MountNotFound).about(at.key()).because(found.suggestion_for(mount));
-                return Err(self.annotate_error(&run, error));
+                return Err(self.annotate_error(&summary, error));
             }
             Ok((found, _)) => Some(found.is_kv2),
             Err(error) if error.code() == Code::PermissionDenied => match self.find_in_child_namespaces(mount).await {
@@ -68,7 +68,7 @@ impl<H: Host> Operation<'_, H> {
             Err(error) if is_endpoint_unavailable(&error) || self.is_inline_auth_refused(&error) => {
                 match self.send(&mount::probe_kv2(at), Route::Any).await {
                     Ok((true, _)) => Some(true),
-                    Ok((false, run)) => return Err(self.annotate_error(&run, mount::wrong_engine_error(at))),
+                    Ok((false, summary)) => return Err(self.annotate_error(&summary, mount::wrong_engine_error(at))),
                     Err(error) if is_endpoint_unavailable(&error) || error.code() == Code::PermissionDenied => None,
                     Err(error) => return Err(error),
                 }
@@ -93,7 +93,7 @@ impl<H: Host> Operation<'_, H> {
         let error = |code, reason: String| Error::new(code).about(mount.to_owned()).because(reason);
         let find = mount::find(mount);
         let found = self.send_consistent_read(&find.spec).await;
-        let found = match found.and_then(|(response, run)| self.annotate_result(find.parse(response), run)) {
+        let found = match found.and_then(|(response, summary)| self.annotate_result(find.parse(response), summary)) {
             Ok((found, _)) if self.is_mounted_at(&found, mount) => Some(found),
             Ok((found, _)) => return Err(error(Code::MountNotFound, found.suggestion_for(mount))),
             Err(denial) if denial.code() == Code::PermissionDenied => self.find_in_child_namespaces(mount).await,
@@ -157,9 +157,9 @@ impl<H: Host> Operation<'_, H> {
         }
         match self.send(&kv2::read_call(at, None), Route::Any).await {
             Err(error) => self.explain_mount_error(at, error).await,
-            Ok((_, run)) => {
+            Ok((_, summary)) => {
                 let reason = format!("nothing is mounted at exactly {}", at.parts().0);
-                self.annotate_error(&run, Error::new(Code::MountNotFound).about(at.key()).because(reason))
+                self.annotate_error(&summary, Error::new(Code::MountNotFound).about(at.key()).because(reason))
             }
         }
     }
@@ -175,9 +175,9 @@ impl<H: Host> Operation<'_, H> {
         };
         let (mount, _) = at.parts();
         match self.send(&mount::find(&path), Route::Any).await {
-            Ok((found, run)) if !self.is_mounted_at(&found, mount) => {
+            Ok((found, summary)) if !self.is_mounted_at(&found, mount) => {
                 let error = Error::new(Code::MountNotFound).about(at.key()).because(found.suggestion_for(mount));
-                self.annotate_error(&run, error)
+                self.annotate_error(&summary, error)
             }
             _ => error,
         }

@@ -8,7 +8,7 @@ use std::fmt::Display;
 use super::cas::{CasState, CasWriteResult, OnConflict, conflict_error, is_read_denied};
 use super::guarantee::Guarantee;
 use super::merge::{apply_patch, patch_between};
-use super::read::{Read, require_data};
+use super::read::{Read, ReadResult, require_data};
 use super::review::Review;
 use super::rounds::Rounds;
 use super::write::{PatchOrPostResult, is_nothing_to_patch};
@@ -46,7 +46,7 @@ impl<H: Host> Patch<'_, H> {
                 Some(confirmed) => Ok(confirmed),
                 None => operation.read(&Read::for_base(at, None, guarantee)).await,
             };
-            let (response, run) = match result {
+            let ReadResult { response, summary } = match result {
                 // The token may be allowed to patch but not to read, which rules out a local merge.
                 Err(error) if is_read_denied(&error) => {
                     let call = kv2::patch_call(at, changes, cas)?;
@@ -57,16 +57,16 @@ impl<H: Host> Patch<'_, H> {
             };
             let version = response.observation().version;
             if let Some(cas) = cas.filter(|cas| *cas != version) {
-                if run.served_by == ServedBy::ConfirmedLeader {
+                if summary.served_by == ServedBy::ConfirmedLeader {
                     let error = conflict_error(self.name.to_string(), version, cas);
-                    return Err(operation.annotate_error(&run, error));
+                    return Err(operation.annotate_error(&summary, error));
                 }
                 guarantee = Guarantee::Strong;
                 continue;
             }
             let held = response.version_state();
             let secret =
-                require_data(held, at, self.name, None).map_err(|error| operation.annotate_error(&run, error))?;
+                require_data(held, at, self.name, None).map_err(|error| operation.annotate_error(&summary, error))?;
             self.review = Review::of_write(None, Some(&secret), changes);
             let merged = SecretValue::from(apply_patch(secret.expose(), changes.expose()));
             let now = operation.now();
@@ -75,18 +75,18 @@ impl<H: Host> Patch<'_, H> {
             let skips_patch = is_rejected && !self.forces_patch;
             // OpenBao can only patch an object, and the stored data may be `null`.
             let patch = Some(changes).filter(|_| !skips_patch && secret.expose().is_object());
-            let base = (ReadResponse::Version(VersionState::Data(secret)), run);
+            let base = ReadResult { response: ReadResponse::Version(VersionState::Data(secret)), summary };
             let read = Read::for_base(at, None, Guarantee::Keys);
             let state = match cas {
-                Some(_) => CasState::new(base.0.observation()),
-                None => CasState::from_read(base.0.observation(), &run, OnConflict::StartOver),
+                Some(_) => CasState::new(base.response.observation()),
+                None => CasState::from_read(base.response.observation(), &summary, OnConflict::StartOver),
             };
             match operation.patch_or_post(&read, base, patch, &merged, state).await {
                 Ok(PatchOrPostResult::Written(written)) => return Ok(written),
                 Ok(PatchOrPostResult::Outdated(current)) => confirmed = Some(current),
-                Ok(PatchOrPostResult::DeletedInDoubt((_, run))) => {
+                Ok(PatchOrPostResult::DeletedInDoubt(ReadResult { summary, .. })) => {
                     return Err(operation.unknown_outcome_error(
-                        &run,
+                        &summary,
                         &at.key(),
                         "the version was deleted, and may be undeleted",
                     ));

@@ -10,7 +10,7 @@ use super::guarantee::Guarantee;
 use super::{Operation, ReadOptions};
 use crate::call::kv2::{self, ReadResponse, SecretLocation, VersionState};
 use crate::call::metadata::{self, Metadata};
-use crate::call::{Call, Observation};
+use crate::call::{Call, Observation, ServerResponse};
 use crate::error::{Code, Error, Result};
 use crate::host::{Host, Notice};
 use crate::operation::send::strong::{StrongOptions, StrongRead, stale_read_error};
@@ -37,7 +37,10 @@ pub(super) struct Read<'a> {
 }
 
 /// A parsed response to a [`Read`], and the details of the call that got it.
-pub(super) type ReadResult = (ReadResponse, CallSummary);
+pub(super) struct ReadResult {
+    pub response: ReadResponse,
+    pub summary: CallSummary,
+}
 
 impl<'a> Read<'a> {
     pub fn new(at: SecretLocation<'a>, pin: Option<u64>, call: Call<ReadResponse>, guarantee: Guarantee) -> Self {
@@ -70,8 +73,9 @@ impl<H: Host> Operation<'_, H> {
     pub(super) async fn read_secret(&self, uri: &SecretUri, options: ReadOptions) -> Result<(Secret, CallSummary)> {
         let at = SecretLocation::from_uri(uri);
         let pin = uri.version().map(u64::from);
-        let (response, run) = self.read(&Read::with_options(at, pin, kv2::read_call(at, pin), options)).await?;
-        self.annotate_result(require_data(response.version_state(), at, uri, pin), run)
+        let ReadResult { response, summary } =
+            self.read(&Read::with_options(at, pin, kv2::read_call(at, pin), options)).await?;
+        self.annotate_result(require_data(response.version_state(), at, uri, pin), summary)
     }
 
     /// Reads version `pin` of a secret, or the newest version if `pin` is `None`.
@@ -81,8 +85,9 @@ impl<H: Host> Operation<'_, H> {
         pin: Option<u64>,
         guarantee: Guarantee,
     ) -> Result<(VersionState, CallSummary)> {
-        let (response, run) = self.read(&Read::new(at, pin, kv2::read_call(at, pin), guarantee)).await?;
-        Ok((response.version_state(), run))
+        let ReadResult { response, summary } =
+            self.read(&Read::new(at, pin, kv2::read_call(at, pin), guarantee)).await?;
+        Ok((response.version_state(), summary))
     }
 
     /// Like [`Self::read_version`], with a strong read.
@@ -96,14 +101,15 @@ impl<H: Host> Operation<'_, H> {
         at: SecretLocation<'_>,
         guarantee: Guarantee,
     ) -> Result<(Option<Box<Metadata>>, CallSummary)> {
-        let (response, run) = self.read(&Read::new(at, None, metadata::read(at), guarantee)).await?;
-        Ok((response.into_metadata(), run))
+        let ReadResult { response, summary } = self.read(&Read::new(at, None, metadata::read(at), guarantee)).await?;
+        Ok((response.into_metadata(), summary))
     }
 
     /// Reads the metadata of a secret, and fails if the secret doesn't exist.
     pub(super) async fn require_metadata(&self, at: SecretLocation<'_>, options: ReadOptions) -> Result<Box<Metadata>> {
-        let (response, run) = self.read(&Read::with_options(at, None, metadata::read(at), options)).await?;
-        response.into_metadata().ok_or_else(|| self.annotate_error(&run, at.not_found_error(at.metadata_path())))
+        let ReadResult { response, summary } =
+            self.read(&Read::with_options(at, None, metadata::read(at), options)).await?;
+        response.into_metadata().ok_or_else(|| self.annotate_error(&summary, at.not_found_error(at.metadata_path())))
     }
 
     /// Sends a read, and returns a response that meets its guarantee.
@@ -133,12 +139,12 @@ impl<H: Host> Operation<'_, H> {
             Some(route) => Some(self.read_plain(read, route).await),
             None => None,
         };
-        let seen = plain.as_ref().and_then(|plain| plain.as_ref().ok()).map(|(value, _)| value.observation());
+        let seen = plain.as_ref().and_then(|plain| plain.as_ref().ok()).map(|plain| plain.response.observation());
         let result = match (plain, seen) {
-            (Some(Ok(plain)), Some(seen)) if self.is_new_enough(read, &known, &seen, &plain.1) => {
+            (Some(Ok(plain)), Some(seen)) if self.is_new_enough(read, &known, &seen, &plain.summary) => {
                 self.with_session(|session| {
                     session.record_regular_read(key, &seen, seen_revision, &self.shared_read);
-                    if let Some(position) = plain.1.position.filter(|_| seen.version > known.version) {
+                    if let Some(position) = plain.summary.position.filter(|_| seen.version > known.version) {
                         session.seen.record_position(key, seen.version, position);
                     }
                     if seen.version > 0 && !is_ambiguous {
@@ -157,16 +163,16 @@ impl<H: Host> Operation<'_, H> {
                     // the leader, which also logs a warning if reads bypass the leader.
                     self.with_session(|session| session.leader.request_discovery());
                 }
-                let suspect = outdated.and_then(|(value, run)| {
-                    let node = self.mark_suspect(&run)?;
-                    Some((node, value.observation()))
+                let suspect = outdated.and_then(|outdated| {
+                    let node = self.mark_suspect(&outdated.summary)?;
+                    Some((node, outdated.response.observation()))
                 });
                 let accepts_standby = strategy.route.is_some() || strategy.accepts_caught_up;
                 // Boxed so that this rare path doesn't enlarge the future of every read.
                 Box::pin(self.read_confirmed(read, accepts_standby, suspect)).await
             }
         };
-        self.evict_outdated(read, result.as_ref().map(|(value, _)| value));
+        self.evict_outdated(read, result.as_ref().map(|result| &result.response));
         result
     }
 
@@ -175,8 +181,13 @@ impl<H: Host> Operation<'_, H> {
         // Concurrent identical reads can share one request. A cache refresh doesn't need that, because the cache
         // already shares it between callers.
         let is_shared = route == Route::Read && self.shared_read.is_none();
-        let (response, run) = self.send_read(&read.call.spec, route, is_shared.then_some(read.partition)).await?;
-        self.annotate_result(read.call.parse(response), run)
+        let (response, summary) = self.send_read(&read.call.spec, route, is_shared.then_some(read.partition)).await?;
+        self.parse_read(read, response, summary)
+    }
+
+    fn parse_read(&self, read: &Read<'_>, response: ServerResponse, summary: CallSummary) -> Result<ReadResult> {
+        let (response, summary) = self.annotate_result(read.call.parse(response), summary)?;
+        Ok(ReadResult { response, summary })
     }
 
     /// Evicts the cache entries that a read has shown to be deleted, outdated or forbidden.
@@ -214,14 +225,14 @@ impl<H: Host> Operation<'_, H> {
         let Read { at, pin, call, min_version, .. } = read;
         let key = &at.key();
         let mut strong_read = StrongRead::new(self, &call.spec, self.strong_options(read, key));
-        let (seen_revision, response, run) = loop {
+        let (seen_revision, response, summary) = loop {
             let seen_revision = self.with_session(|session| session.seen.revision());
             let result = strong_read.run().await;
             if result.is_err() && strong_read.is_confirming_404() {
                 self.with_session(|session| session.seen.record_unconfirmed_404(key));
             }
-            if let Some((response, run)) = result? {
-                break (seen_revision, response, run);
+            if let Some((response, summary)) = result? {
+                break (seen_revision, response, summary);
             }
             if !accepts_standby {
                 continue;
@@ -230,12 +241,12 @@ impl<H: Host> Operation<'_, H> {
                 return Ok(result);
             }
         };
-        let run = CallSummary { served_by: ServedBy::ConfirmedLeader, ..run };
-        let (value, run) = match self.annotate_result(call.parse(response), run) {
+        let summary = CallSummary { served_by: ServedBy::ConfirmedLeader, ..summary };
+        let result = match self.parse_read(read, response, summary) {
             Ok(result) => result,
             Err(error) => return Err(self.explain_mount_error(*at, error).await),
         };
-        let seen = value.observation();
+        let seen = result.response.observation();
         let lowered_from =
             self.with_session(|session| session.record_strong_read(key, &seen, *pin, seen_revision, &self.shared_read));
         self.warn_if_regressed(key, lowered_from, seen.version);
@@ -247,9 +258,9 @@ impl<H: Host> Operation<'_, H> {
         }
         if pin.is_none() && seen.version < *min_version {
             let reason = format!("the newest version is {}, and {min_version} was requested", seen.version);
-            return Err(self.annotate_error(&run, stale_read_error(key, reason)));
+            return Err(self.annotate_error(&result.summary, stale_read_error(key, reason)));
         }
-        Ok((value, run))
+        Ok(result)
     }
 
     fn strong_options<'a>(&self, read: &Read<'a>, key: &str) -> StrongOptions<'a> {
@@ -268,14 +279,14 @@ impl<H: Host> Operation<'_, H> {
     /// secret that `is_missing` according to a wrapped read.
     async fn read_at_standby(&self, read: &Read<'_>, key: &str, is_missing: bool) -> Result<Option<ReadResult>> {
         let (known, seen_revision) = self.with_session(|session| session.last_seen(key));
-        let (response, run) = match self.send_request(read.call.spec.clone(), Routing::default()).await {
+        let (response, summary) = match self.send_request(read.call.spec.clone(), Routing::default()).await {
             Err(error) if error.code() == Code::StaleRead => return Ok(None),
             result => result?,
         };
-        let result = self.annotate_result(read.call.parse(response), run)?;
-        let seen = result.0.observation();
-        let is_overruled = is_missing && !result.0.is_missing();
-        if is_overruled || !self.is_new_enough(read, &known, &seen, &result.1) {
+        let result = self.parse_read(read, response, summary)?;
+        let seen = result.response.observation();
+        let is_overruled = is_missing && !result.response.is_missing();
+        if is_overruled || !self.is_new_enough(read, &known, &seen, &result.summary) {
             return Ok(None);
         }
         self.with_session(|session| session.record_regular_read(key, &seen, seen_revision, &self.shared_read));
@@ -283,9 +294,9 @@ impl<H: Host> Operation<'_, H> {
     }
 
     /// Returns `true` if the response has the read's minimum version, and isn't older than what the client has seen.
-    fn is_new_enough(&self, read: &Read<'_>, known: &LastSeen, seen: &Observation, run: &CallSummary) -> bool {
+    fn is_new_enough(&self, read: &Read<'_>, known: &LastSeen, seen: &Observation, summary: &CallSummary) -> bool {
         let is_checked = self.with_session(|session| session.rules.is_active(Rule::OlderVersionIsRejected));
-        let is_monotonic = known.admits(seen, read.pin) && !known.supersedes(seen, run.position);
+        let is_monotonic = known.admits(seen, read.pin) && !known.supersedes(seen, summary.position);
         let has_min_version = read.pin.is_some() || seen.version >= read.min_version;
         has_min_version && (!is_checked || is_monotonic)
     }
@@ -300,8 +311,8 @@ impl<H: Host> Operation<'_, H> {
     }
 
     /// Marks the responding node as suspect, so that later requests avoid it. Returns the node if it was newly marked.
-    pub(super) fn mark_suspect(&self, run: &CallSummary) -> Option<NodeId> {
-        let node = run.node?;
+    pub(super) fn mark_suspect(&self, summary: &CallSummary) -> Option<NodeId> {
+        let node = summary.node?;
         let is_newly_suspect = self.with_session(|session| session.nodes.mark_suspect(node));
         is_newly_suspect.then_some(node)
     }

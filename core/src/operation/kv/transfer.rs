@@ -310,7 +310,7 @@ impl<H: Host> Operation<'_, H> {
         let at = SecretLocation::from_uri(from);
         let version = copied.source_version;
         let created = copied.created;
-        let (held, run) = self.read_version(at, Some(version), Guarantee::Strong).await?;
+        let (held, summary) = self.read_version(at, Some(version), Guarantee::Strong).await?;
         // A rotation may have begun since the copy.
         if let VersionState::Data(source) = &held {
             self.require_movable(at, source).await?;
@@ -331,7 +331,7 @@ impl<H: Host> Operation<'_, H> {
             }
             _ => {
                 let reason = "the source was recreated in the meantime";
-                Err(self.annotate_error(&run, Error::new(Code::CasConflict).about(at.key()).because(reason)))
+                Err(self.annotate_error(&summary, Error::new(Code::CasConflict).about(at.key()).because(reason)))
             }
         }
     }
@@ -350,9 +350,9 @@ impl<H: Host> Operation<'_, H> {
     async fn read_source(&self, from: &SecretUri, options: CopyOptions) -> Result<(Secret, Option<u64>)> {
         let at = SecretLocation::from_uri(from);
         let pin = from.version().map(u64::from);
-        let (held, run) = self.read_version(at, pin, Guarantee::Strong).await?;
+        let (held, summary) = self.read_version(at, pin, Guarantee::Strong).await?;
         let created = held.observation().created;
-        let source = require_data(held, at, from, pin).map_err(|error| self.annotate_error(&run, error))?;
+        let source = require_data(held, at, from, pin).map_err(|error| self.annotate_error(&summary, error))?;
         if options.is_for_move {
             self.require_movable(at, &source).await?;
         }

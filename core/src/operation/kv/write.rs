@@ -72,10 +72,10 @@ impl WriteKind {
     }
 
     /// Returns the check-and-set state for replacing `base`, which the read `run` has found.
-    fn cas_state(self, base: Observation, run: &CallSummary) -> CasState {
+    fn cas_state(self, base: Observation, summary: &CallSummary) -> CasState {
         match self {
-            Self::Write | Self::Copy => CasState::from_read(base, run, OnConflict::StartOver),
-            Self::Rotate | Self::RotateExisting => CasState::from_read(base, run, OnConflict::Fail),
+            Self::Write | Self::Copy => CasState::from_read(base, summary, OnConflict::StartOver),
+            Self::Rotate | Self::RotateExisting => CasState::from_read(base, summary, OnConflict::Fail),
             Self::IfVersion(_) => CasState::new(base),
         }
     }
@@ -122,7 +122,7 @@ impl<H: Host, V: Borrow<SecretValue>, F: Fn(Option<&Secret>) -> Result<V>> Write
     async fn run(&mut self) -> Result<Change> {
         loop {
             let plain = self.operation.read_monotonic(&self.read).await.map_err(explain_denied_read)?;
-            let may_have_missed_secret = plain.0.is_missing() && plain.1.served_by < ServedBy::Leader;
+            let may_have_missed_secret = plain.response.is_missing() && plain.summary.served_by < ServedBy::Leader;
             match self.run_round(plain).await {
                 Ok(change) => return Ok(change),
                 Err(error) => self.prepare_retry(error, may_have_missed_secret).await?,
@@ -138,9 +138,9 @@ impl<H: Host, V: Borrow<SecretValue>, F: Fn(Option<&Secret>) -> Result<V>> Write
         let Some(secret) = self.patchable_secret(&plain).await else {
             return self.post(operation.confirm_base(read, plain).await.map_err(explain_denied_read)?).await;
         };
-        let draft = self.build_draft(VersionState::Data(secret.clone()), &plain.1)?;
+        let draft = self.build_draft(VersionState::Data(secret.clone()), &plain.summary)?;
         let changes = read.replaced_key.and_then(|key| patch_for_key(secret.expose(), draft.data.expose(), key));
-        let cas = self.purpose.cas_state(plain.0.observation(), &plain.1);
+        let cas = self.purpose.cas_state(plain.response.observation(), &plain.summary);
         match operation.patch_or_post(read, plain, changes.as_ref(), &draft.data, cas).await? {
             PatchOrPostResult::Written(written) => Ok(self.finish(&draft, &written)),
             PatchOrPostResult::Outdated(current) => self.post(current).await,
@@ -152,11 +152,11 @@ impl<H: Host, V: Borrow<SecretValue>, F: Fn(Option<&Secret>) -> Result<V>> Write
 
     /// Writes the whole secret with a `POST`, based on a confirmed read.
     async fn post(&self, confirmed: ReadResult) -> Result<Change> {
-        let (response, run) = self.require_cas(confirmed).await?;
+        let ReadResult { response, summary } = self.require_cas(confirmed).await?;
         let held = response.version_state();
         let deleted = held.deleted_version();
-        let draft = self.build_draft(held, &run)?;
-        let cas = self.purpose.cas_state(draft.base, &run);
+        let draft = self.build_draft(held, &summary)?;
+        let cas = self.purpose.cas_state(draft.base, &summary);
         let written = self.operation.write(self.read.at, &draft.data, Some(cas)).await?;
         self.operation.client.warn_if_keys_dropped(self.uri, deleted);
         Ok(self.finish(&draft, &written))
@@ -166,7 +166,7 @@ impl<H: Host, V: Borrow<SecretValue>, F: Fn(Option<&Secret>) -> Result<V>> Write
     async fn require_cas(&self, mut found: ReadResult) -> Result<ReadResult> {
         let Some(cas) = self.purpose.cas() else { return Ok(found) };
         // A lagging standby or deposed leader may not have the caller's version, so confirm a mismatch.
-        if found.0.observation().version != cas && found.1.served_by != ServedBy::ConfirmedLeader {
+        if found.response.observation().version != cas && found.summary.served_by != ServedBy::ConfirmedLeader {
             let strong = Read::for_base(self.read.at, None, Guarantee::Strong);
             // Boxed so that this rare path doesn't enlarge the future of every write.
             found = match Box::pin(self.operation.read(&strong)).await {
@@ -174,13 +174,16 @@ impl<H: Host, V: Borrow<SecretValue>, F: Fn(Option<&Secret>) -> Result<V>> Write
                 confirmed => confirmed?,
             };
         }
-        let newest = found.0.observation().version;
+        let newest = found.response.observation().version;
         if newest != cas {
             let mut error = conflict_error(self.uri.to_string(), newest, cas);
-            if matches!(found.0, ReadResponse::Version(VersionState::Deleted { .. } | VersionState::Destroyed { .. })) {
+            if matches!(
+                found.response,
+                ReadResponse::Version(VersionState::Deleted { .. } | VersionState::Destroyed { .. })
+            ) {
                 error = error.with_advice("that version is deleted: to write over it, pass its number as cas");
             }
-            return Err(self.operation.annotate_error(&found.1, error));
+            return Err(self.operation.annotate_error(&found.summary, error));
         }
         Ok(found)
     }
@@ -188,24 +191,25 @@ impl<H: Host, V: Borrow<SecretValue>, F: Fn(Option<&Secret>) -> Result<V>> Write
     /// Returns the secret from `plain` if the write should be sent as a `PATCH`, which saves the strong read that a
     /// `POST` would need.
     async fn patchable_secret<'r>(&self, plain: &'r ReadResult) -> Option<&'r Secret> {
-        let (ReadResponse::Version(VersionState::Data(secret)), run) = plain else { return None };
+        let ReadResponse::Version(VersionState::Data(secret)) = &plain.response else { return None };
+        let summary = &plain.summary;
         // Patch only a version that was read from the leader. A standby's version may be old, and a rotation would
         // report the resulting `cas` mismatch as a conflict.
-        let is_from_leader = run.served_by == ServedBy::Leader;
+        let is_from_leader = summary.served_by == ServedBy::Leader;
         // Only a strong read can prove that a required key is missing.
         let lacks_required_key = self.purpose == WriteKind::RotateExisting
             && self.read.replaced_key.is_some_and(|key| secret.expose().get(key).is_none());
         let saves_strong_read = !self.operation.meets_guarantee(&self.read, plain);
         let is_worthwhile = self.may_patch && is_from_leader && !lacks_required_key && saves_strong_read;
-        (is_worthwhile && self.operation.has_patch_capability(self.read.at, run).await).then_some(secret)
+        (is_worthwhile && self.operation.has_patch_capability(self.read.at, summary).await).then_some(secret)
     }
 
     /// Builds the version to write from `held`, the secret's newest version.
-    fn build_draft(&self, mut held: VersionState, run: &CallSummary) -> Result<Draft> {
+    fn build_draft(&self, mut held: VersionState, summary: &CallSummary) -> Result<Draft> {
         if self.purpose == WriteKind::RotateExisting {
-            held = require_existing(self.uri, held).map_err(|error| self.operation.annotate_error(run, error))?;
+            held = require_existing(self.uri, held).map_err(|error| self.operation.annotate_error(summary, error))?;
         }
-        let is_assumed = self.purpose == WriteKind::Copy && run.served_by < ServedBy::Leader;
+        let is_assumed = self.purpose == WriteKind::Copy && summary.served_by < ServedBy::Leader;
         let base = Observation { is_assumed, ..held.observation() };
         let created = Created::for_write(self.uri, &held);
         let value = (self.make)(secret_data(&held))?;
@@ -346,7 +350,7 @@ impl<H: Host> Operation<'_, H> {
         data: &SecretValue,
         cas: CasState,
     ) -> Result<PatchOrPostResult> {
-        let seen = current.0.observation();
+        let seen = current.response.observation();
         if seen == cas.base {
             return self.write(at, data, Some(cas)).await.map(PatchOrPostResult::Written);
         }
@@ -356,7 +360,7 @@ impl<H: Host> Operation<'_, H> {
         if (seen.version, seen.created) == (cas.base.version, cas.base.created) {
             // The version to replace is still the newest, but was deleted or destroyed. So the PATCH that got no
             // response wasn't applied, and can only be applied later if the version is undeleted.
-            let is_destroyed = matches!(current.0, ReadResponse::Version(VersionState::Destroyed { .. }));
+            let is_destroyed = matches!(current.response, ReadResponse::Version(VersionState::Destroyed { .. }));
             return Ok(if is_destroyed {
                 PatchOrPostResult::Outdated(current)
             } else {
@@ -365,17 +369,19 @@ impl<H: Host> Operation<'_, H> {
         }
         // The secret has changed, possibly through the PATCH that got no response. Check that first, because building
         // on the new state would then write a second version.
-        let conflict = self.annotate_error(&current.1, Error::new(Code::CasConflict).about(at.data_path()));
+        let conflict = self.annotate_error(&current.summary, Error::new(Code::CasConflict).about(at.data_path()));
         let written = self.resolve_mismatch(at, data, cas, conflict).await?;
         let reason = "the secret was recreated in the meantime";
-        written.map(PatchOrPostResult::Written).ok_or_else(|| self.unknown_outcome_error(&current.1, &at.key(), reason))
+        written
+            .map(PatchOrPostResult::Written)
+            .ok_or_else(|| self.unknown_outcome_error(&current.summary, &at.key(), reason))
     }
 
     /// Returns `true` if a `PATCH` of the secret will probably be accepted. `run` is the read of the secret.
     ///
     /// Queries the token's capabilities instead of attempting the `PATCH`, which could add a denial to the audit log
     /// for every short-lived process.
-    async fn has_patch_capability(&self, at: SecretLocation<'_>, run: &CallSummary) -> bool {
+    async fn has_patch_capability(&self, at: SecretLocation<'_>, summary: &CallSummary) -> bool {
         let mount = at.parts().0;
         let now = self.now();
         if let Some(is_allowed) = self.with_session(|session| session.mounts.patches.is_allowed(mount, now)) {
@@ -383,7 +389,7 @@ impl<H: Host> Operation<'_, H> {
         }
         // Skip the query if it could spend one of a limited-use token's last uses. OpenBao records each use of such a
         // token with a write. So if the read left the cluster's log index unchanged, the token has unlimited uses.
-        let has_spare_use = run.is_index_unchanged || self.with_session(|session| session.tokens.has_spare_use());
+        let has_spare_use = summary.is_index_unchanged || self.with_session(|session| session.tokens.has_spare_use());
         // A web page can't send a PATCH, because OpenBao's CORS settings never allow it.
         if !has_spare_use || self.client.settings.is_for_page() {
             return false;

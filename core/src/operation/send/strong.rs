@@ -196,22 +196,22 @@ impl<'a, H: Host> StrongRead<'a, H> {
         let closes = self.may_be_load_balancer() && may_be_at_stale_node;
         let result = self.send(RequestSpec { closes, ..self.spec.wrapped(WRAP_TTL_SECONDS) }, Duration::MAX).await;
         self.is_missing = matches!(&result, Ok((response, _)) if response.is_not_found());
-        let (response, run) = match result {
+        let (response, summary) = match result {
             Ok(read) => read,
             Err(error) if is_failure_to_wrap(&error) => return self.on_failure_to_wrap(error).await,
             Err(error) => return self.on_error(error),
         };
         self.evidence = self.evidence.max(Evidence::Unproven);
         if self.is_missing {
-            return self.on_not_found((response, run)).await;
+            return self.on_not_found((response, summary)).await;
         }
         // Return error responses to the caller, except the 404 for a deleted version. OpenBao normally wraps that 404,
         // so receiving it unwrapped means that wrapping failed.
         if !response.is_success() && !response.is_deleted_version() {
-            return Ok(self.on_rejection((response, run)));
+            return Ok(self.on_rejection((response, summary)));
         }
         let Some(token) = wrapping::token_of(self.spec, &response) else {
-            return self.on_missing_wrapping_token(&response, &run).await;
+            return self.on_missing_wrapping_token(&response, &summary).await;
         };
         self.evidence = Evidence::Found;
         self.probe = None;
@@ -310,7 +310,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
     async fn send(&mut self, spec: RequestSpec, limit: Duration) -> Result<CallResponse> {
         let operation = self.operation.sub_operation(self.operation.node, limit);
         let result = operation.send_request(Arc::new(spec), Routing::new(Route::Leader)).await;
-        if result.as_ref().map_or_else(|error| error.code() != Code::RateLimited, |(_, run)| run.has_failed) {
+        if result.as_ref().map_or_else(|error| error.code() != Code::RateLimited, |(_, summary)| summary.has_failed) {
             self.record_failure();
         }
         result

@@ -46,7 +46,7 @@ impl<H: Host> StrongRead<'_, H> {
         };
         let call = if in_body { wrapping::unwrap_with_client_token(&token) } else { wrapping::unwrap(&token) };
         let sent = operation.now();
-        let (response, run) = match self.send_unwrap(call?).await {
+        let (response, summary) = match self.send_unwrap(call?).await {
             Ok(read) => read,
             Err(error) if error.code() == Code::ClientClosed => return Err(error),
             // The unwrap may have consumed the token, so start again.
@@ -67,15 +67,15 @@ impl<H: Host> StrongRead<'_, H> {
         // The secret, or the 404 of a deleted version.
         if response.is_wrappable() && !response.is_blocked() {
             operation.with_session(|session| session.leader.record_unwrap(in_body));
-            return Ok(Step::Done((response, run)));
+            return Ok(Step::Done((response, summary)));
         }
         // Each failed unwrap leaves a copy of the secret in storage, so give up if the endpoint stays blocked.
         if response.is_blocked() && self.unwraps.rejected > 0 && !in_body {
             let blocked = leader_read_error(self.spec).with_reason(Reason::UnwrapBlocked);
-            return Err(operation.annotate_error(&run, blocked));
+            return Err(operation.annotate_error(&summary, blocked));
         }
         self.reconnect(sent).await;
-        self.on_rejected_unwrap(token, &response, &run).await
+        self.on_rejected_unwrap(token, &response, &summary).await
     }
 
     /// Sends an unwrap. Unlike other requests that can't be retried, it may time out before the deadline, because the
@@ -96,16 +96,16 @@ impl<H: Host> StrongRead<'_, H> {
         &mut self,
         token: SecretValue,
         response: &ServerResponse,
-        run: &CallSummary,
+        summary: &CallSummary,
     ) -> Result<Step> {
         self.unwraps.rejected += 1;
         self.record_failure();
-        if let Some(node) = run.node {
+        if let Some(node) = summary.node {
             self.operation.with_session(|session| session.nodes.mark_failed(node));
         }
         let reason = format!("sys/wrapping/unwrap was rejected with status {}", response.response.status());
         let error = stale_read_error(self.spec.path(), reason).with_advice(UNWRAP_ADVICE);
-        self.back_off(self.operation.annotate_error(run, error)).await?;
+        self.back_off(self.operation.annotate_error(summary, error)).await?;
         Ok(if self.unwraps.rejected.is_multiple_of(UNWRAPS_PER_TOKEN) { Step::Read } else { Step::Unwrap(token) })
     }
 
@@ -117,16 +117,16 @@ impl<H: Host> StrongRead<'_, H> {
     pub(super) async fn on_missing_wrapping_token(
         &mut self,
         response: &ServerResponse,
-        run: &CallSummary,
+        summary: &CallSummary,
     ) -> Result<Step> {
         self.unwraps.damaged_responses += 1;
         let is_persistent = self.unwraps.damaged_responses > MAX_DAMAGED_RESPONSES;
         if !response.is_truncated() && (response.response.is_json() || is_persistent) {
             let not_wrapped = leader_read_error(self.spec).with_reason(Reason::NotWrapped);
-            return Err(self.operation.annotate_error(run, not_wrapped));
+            return Err(self.operation.annotate_error(summary, not_wrapped));
         }
         let reason = "the response to the wrapped read is truncated or isn't OpenBao's";
-        let damaged = self.operation.annotate_error(run, stale_read_error(self.spec.path(), reason));
+        let damaged = self.operation.annotate_error(summary, stale_read_error(self.spec.path(), reason));
         if is_persistent {
             return Err(damaged);
         }
