@@ -173,6 +173,16 @@ fn finished(case: &Case<'_>, written: &RotationVersions) {
     }
 }
 
+/// Returns `true` if a delayed write of rotation `id` has recreated its stage after a purge. The stage then holds
+/// another value than the one that was published.
+fn has_revived_stage(it: &CheckedOp<'_, '_>, id: &str) -> bool {
+    let stage = format!("{}.baokit-stage", it.op.key);
+    let revives = |pos: usize| {
+        it.case.wrote(pos).is_some_and(|(key, ..)| key == stage) && it.case.is_write_from_before_purge(pos)
+    };
+    calls(it.case, id).flat_map(|call| call.entries()).any(|(pos, ..)| pos < it.op.end_length && revives(pos))
+}
+
 fn failed(it: &CheckedOp<'_, '_>, written: &RotationVersions, recorded: &Recorded, code: &str) {
     let (case, key, id) = (it.case, &it.op.key, recorded.id());
     let end = it.op.end_length.saturating_sub(1);
@@ -184,7 +194,7 @@ fn failed(it: &CheckedOp<'_, '_>, written: &RotationVersions, recorded: &Recorde
     let after = written.of(id, (it.op.end_length..case.log.len()).filter(|pos| it.epoch(*pos) == it.epoch(end)));
     match code {
         "CAS_CONFLICT" => {
-            if !before.is_empty() && !is_restored && !written.late.contains(id) {
+            if !before.is_empty() && !is_restored && !written.late.contains(id) && !has_revived_stage(it, id) {
                 it.violate(Invariant::FalseConflict, format!("its own version was written by entries {before:?}"));
             }
             // A conflict applies only to the epoch that the call saw. In a new epoch, another call may start over.

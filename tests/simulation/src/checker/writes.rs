@@ -61,7 +61,7 @@ fn acknowledged(it: &CheckedOp<'_, '_>) {
 /// counts once. The limit is per epoch because check-and-set can't stop a request delayed until the key is recreated.
 fn once(it: &CheckedOp<'_, '_>, invariant: Invariant) {
     let mut requests: BTreeMap<usize, BTreeSet<usize>> = BTreeMap::new();
-    for (pos, send, _) in changes(it) {
+    for (pos, send, _) in changes(it).filter(|(pos, ..)| !it.case.is_write_from_before_purge(*pos)) {
         requests.entry(it.epoch(pos)).or_default().insert(send);
     }
     for sends in requests.values().filter(|sends| sends.len() > 1) {

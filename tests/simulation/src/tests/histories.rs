@@ -17,6 +17,11 @@ const HISTORIES: &str = "
     // An operation creates one version per epoch. A network duplicate doesn't count as a second send.
     a put, a commits 1 2, a -> 2 | duplicate-version
     a put 0, a commits 1, a repeats 2, x wipes, a commits 1, a -> 1
+    // `cas` can't stop a request that was sent before a purge. It must stop all others.
+    x commits 1, a write, a sends cas=1, x wipes, x commits 1, a lands 2, a commits 3, a -> 3
+    x commits 1, a write, x wipes, x commits 1, a sends cas=1, a lands 2, a commits 3, a -> 3 | duplicate-version
+    x commits 1, a write, a sends cas=1, x wipes k1, a lands 2, a commits 3, a -> 3 | duplicate-version
+    x commits 1, a write, a sends cas=1, x wipes, x commits 1, a lands 2, a commits 3 4, a -> 4 | duplicate-version
     // A read is stale only relative to what its own client has seen.
     x commits 1 2, a read -> 2, o read -> 1
     x commits 1 2, a read -> 2, b read -> 1 | stale-read

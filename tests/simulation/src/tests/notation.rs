@@ -12,6 +12,7 @@
 //! | `o read fresh=1` | a read after healing, preceded by one other such read |
 //! | `a read for=0` | a cached read for partition 0 |
 //! | `a commits 1 2` | two requests create versions 1 and 2; `a repeats 2` is a network duplicate of the last request |
+//! | `a lands 2` | the operation's first request arrives late, and creates version 2 |
 //! | `a commits 1 name` | a write of this value instead of the default |
 //! | `a removes`, `a removes 1` | deletes the latest version, or version 1 |
 //! | `a removes lost`, `x undeletes 1` | a deletion whose response is lost, and an undeletion of version 1 |
@@ -40,7 +41,7 @@ use crate::checker::{Case, check_history};
 use crate::cluster::effect::{Effect, Phase, Record};
 use crate::cluster::{Cluster, Entry, Era};
 use crate::history::{
-    ClientId, Ending, History, Kind, Notification, OpId, Operation, Outcome, Role, Sent, Source, Transfer,
+    ClientId, Ending, History, Kind, Notification, OpId, Operation, Outcome, Role, SendId, Sent, Source, Transfer,
 };
 use crate::profile::Profile;
 use crate::random::Random;
@@ -273,7 +274,7 @@ impl TestHistory {
 
     /// Appends a log entry for a new request of `op`, or for a third party if `op` is `None`.
     fn enter(&mut self, op: Option<OpId>, sent: Sent, effect: Effect) {
-        let (at, by) = (self.tick(), op.map(|_| self.history.send(Sent { op, ..sent })));
+        let (at, by) = (self.tick(), op.map(|_| self.history.send(Sent { op, length: self.log.len(), ..sent })));
         self.log.push(Entry { at, by, effect });
     }
 
@@ -324,6 +325,12 @@ impl TestHistory {
                 if verb == "repeats" {
                     self.log.last_mut().unwrap().by = last;
                 }
+            }
+            "lands" => {
+                let (at, version) = (self.tick(), number.unwrap());
+                let by = self.history.sent.iter().position(|sent| sent.op == op).map(SendId);
+                let effect = Effect::Wrote { key, version, value: self.value(op, version, words) };
+                self.log.push(Entry { at, by, effect });
             }
             "keeps" => {
                 let mut value = json!({"f": self.history.operations[op.unwrap().0].mark});

@@ -4,6 +4,7 @@ use std::collections::hash_map::DefaultHasher;
 use std::hash::{Hash, Hasher};
 
 use crate::campaign::Verdict;
+use crate::checker::Case;
 use crate::cluster::Era;
 use crate::history::{Kind, Operation};
 use crate::profile::Profile;
@@ -86,6 +87,19 @@ fn deposed_leader_does_not_decide_a_strong_read() {
 #[test]
 fn resumed_rotation_finds_its_version_beside_another_staged_value() {
     assert_eq!(run(970_011_549, &Plan::default()).violations, []);
+}
+
+/// In these runs, a write is delayed until its secret or its rotation's stage has been purged, and still passes `cas`.
+#[test]
+fn write_from_before_a_purge_is_a_known_limit() {
+    for seed in [7_122_008_277, 5_102_202_197] {
+        let mut random = Random::new(seed);
+        let (world, violations) = play(Profile::draw(&mut random), random, &Plan::default());
+        let (cluster, history) = (world.cluster.borrow(), world.history.borrow());
+        let case = Case::new(cluster.era, world.profile.nodes, &cluster.log, &history);
+        assert!((0..cluster.log.len()).any(|pos| case.is_write_from_before_purge(pos)), "seed {seed} has changed");
+        assert!(violations.is_empty(), "seed {seed}: {violations:?}");
+    }
 }
 
 /// In this run, the token lookup before a new lease overtakes another call's renewal of the token.
