@@ -21,7 +21,7 @@ from unittest import mock
 import fake_driver
 import pytest
 
-from baokit import AsyncClient, BaokitError, Client, crudservice, resolve_references
+from baokit import AsyncClient, BaokitError, Client, _frames, crudservice, resolve_references
 from baokit._pool_connector import Connector
 from baokit.asgi import SecretsApi
 from baokit.crudservice import RotationController, VaultService
@@ -155,6 +155,12 @@ def test_login_clears_the_driver_but_not_the_exception_that_the_application_hand
                 Connector(kept, OSError).connect(lambda login: fake_driver.connect(**login), deadline=0)
     assert variables(caught.value.__cause__, "_open") == {}
     assert variables(caught.value.__context__, "handler") == {"order": 7}
+
+
+def test_frame_without_bytecode_is_cleared() -> None:
+    """Extension modules add such frames with `PyCode_NewEmpty`, whose code is empty before Python 3.11."""
+    empty = SimpleNamespace(f_code=SimpleNamespace(co_code=b""), f_lasti=-1, clear=mock.Mock())
+    assert _frames._clear(empty) and empty.clear.called
 
 
 def test_functions_keep_their_signature_and_kind() -> None:

@@ -153,6 +153,9 @@ def _is_at_yield(frame: FrameType) -> bool:
     A frame doesn't expose its state, so this is also `True` for a generator that an exception has ended at a `yield`.
     """
     code, offset = frame.f_code.co_code, frame.f_lasti
+    # The frames that Cython creates for a traceback, as in psycopg's, have no bytecode.
+    if not 0 <= offset < len(code):
+        return False
     if code[offset] == opmap["YIELD_VALUE"]:
         return True
     # Python 3.10 suspends an `await` one instruction before its YIELD_FROM, so that it runs again.
