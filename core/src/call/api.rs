@@ -165,8 +165,8 @@ impl ApiRequest {
         // A trailing slash is optional for lists, because the server adds it.
         let path = if query.is_empty() { path } else { path.strip_suffix('/').unwrap_or(path) };
         // The parser's error quotes the invalid segment, which may be a token with a line break.
-        let has_token = matches!(paths::redact_path(path), Cow::Owned(_));
-        let path = ApiPath::parse(path).map_err(|error| if has_token { error.about("path") } else { error })?;
+        let may_have_token = path.contains("auth/token/");
+        let path = ApiPath::parse(path).map_err(|error| if may_have_token { error.about("path") } else { error })?;
         let query = [query, &self.query].concat();
         let target = ["/v1/", path.wire(), &query.replacen('&', "?", 1)].concat();
 

@@ -101,6 +101,10 @@ fn token_in_a_malformed_path_is_redacted() {
         let error = world.run(client.send(&request)).unwrap_err();
         assert!(!format!("{error} {request:?}").contains("canary"), "{error} {request:?}");
     }
+    for path in ["auth/token//lookup/hvs.canary", "auth/token/lookup?token=hvs.canary"] {
+        let error = world.run(client.request("GET", path, None)).unwrap_err();
+        assert!(!error.to_string().contains("canary"), "{error}");
+    }
 }
 
 #[test]
