@@ -275,3 +275,14 @@ fn expiring_root_token_creates_only_expiring_ones() {
     }
     assert_eq!(ttl(&server.create_child("root", "{}").1), 0);
 }
+
+#[test]
+fn mounts_accept_the_empty_options_that_bao_sends() {
+    let mut server = Server::new();
+    let config = r#"{"options":null,"default_lease_ttl":"0s","max_lease_ttl":"1h0m0s","force_no_cache":false}"#;
+    server.ok("POST", "sys/auth/approle", &format!(r#"{{"type":"approle","config":{config},"options":null}}"#));
+    server.ok("POST", "sys/mounts/secret/tune", config);
+    assert!(server.ok("GET", "sys/mounts/secret/tune", "").contains(r#""max_lease_ttl":3600"#));
+    let uncached = r#"{"type":"kv-v2","config":{"force_no_cache":true}}"#;
+    assert_eq!(server.send("root", "POST", "sys/mounts/uncached", uncached).0, 400);
+}

@@ -68,6 +68,7 @@ impl MountInfo {
             match name.as_str() {
                 "default_lease_ttl" => set_ttl(&mut self.default_lease, &value)?,
                 "max_lease_ttl" => set_ttl(&mut self.max_lease, &value)?,
+                _ if is_unset(&value) => {}
                 _ => {
                     return Err(ApiError::bad_request(format!(
                         "mount option {name:?} is not modelled by the dev server"
@@ -134,6 +135,11 @@ impl MountInfo {
         }
         Json::map(all)
     }
+}
+
+/// Returns `true` for the values that `bao` sends for the options that it wasn't given.
+fn is_unset(value: &Json) -> bool {
+    matches!(value, Json::Null | Json::Bool(false))
 }
 
 /// Applies a `default_lease_ttl` or `max_lease_ttl` parameter. `system` unsets the TTL. An empty value keeps it,
@@ -298,6 +304,7 @@ impl Model {
                 }
                 "default_lease_ttl" => set_ttl(&mut info.default_lease, value)?,
                 "max_lease_ttl" => set_ttl(&mut info.max_lease, value)?,
+                _ if is_unset(value) => {}
                 // Reject KV upgrades and other settings whose effects aren't modelled.
                 "options"
                 | "audit_non_hmac_request_keys"
