@@ -53,6 +53,9 @@ MISTAKE = re.compile(
 def follow(part: Part, env: dict[str, str] | None = None, npm: Path | None = None) -> None:
     """Runs this suite's blocks, each in its own shell, and checks their `# prints` comments."""
     with clone(npm) as folder:
+        if part.name == "guide":
+            # A page may use the command before any other page has installed it.
+            (folder / "bin" / "baokit").symlink_to(built.program("baokit"))
         for page in repository.files("*.md"):
             if page in OWN_TESTS:
                 test = ROOT / OWN_TESTS[page]
@@ -108,7 +111,7 @@ def check_output(expected: list[str], text: str) -> str:
 def _substitute(script: str) -> str:
     """Makes the only changes to a page's commands: the tests' debug binaries and Maven repository, and no nested test run."""
     script = CARGO_RUN.sub(lambda found: _executable(*found.groups()), script)
-    script = CARGO_INSTALL.sub(lambda found: f"ln -s {_executable(ROOT / found[1] / 'Cargo.toml')} bin/", script)
+    script = CARGO_INSTALL.sub(lambda found: f"ln -sf {_executable(ROOT / found[1] / 'Cargo.toml')} bin/", script)
     script = re.sub(r"\bmvn ", lambda _: f"{shlex.join(jvm.MAVEN)} ", script)
     return re.sub(r"^tests/run(?= |$)", "tests/run --list", script, flags=re.MULTILINE)
 
