@@ -17,7 +17,7 @@ BUILT_LIMIT = 120
 
 
 def system(part: Part) -> None:
-    """examples/system/run with Traefik and with HAProxy: a real cluster, CRUDService, a Worker and an OIDC issuer"""
+    """examples/system/run with Traefik and with HAProxy: a real cluster, the CRUDService example, a Worker, an OIDC issuer"""
     _check(part, "Traefik", downloads.conda(TRAEFIK))
     with tempfile.TemporaryDirectory() as name:
         # A command that prints no version hides any Traefik that this machine has.
