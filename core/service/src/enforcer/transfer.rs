@@ -108,9 +108,6 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         wall: Duration,
     ) -> Result<Transferred> {
         let (source, destination) = (&read.access.resource, &write.access.resource);
-        if (read.access.purpose, write.access.purpose) != (Purpose::Read, Purpose::Write) {
-            return Err(Error::new(Code::PolicyDenied).because("the permits are for other purposes"));
-        }
         let from = self.client_of(source).ok_or_else(|| self.cannot_transfer(source))?;
         let to = self.client_of(destination).ok_or_else(|| self.cannot_transfer(destination))?;
         if !std::ptr::eq(from, to) {
