@@ -1,5 +1,5 @@
-//! The parts of the shared vectors in `tests/vectors` that no binding can inspect: error messages and credentials. The
-//! `vectors` test of `baokit` runs all vectors.
+//! The shared vectors in `tests/vectors` that need no server, including the parts that no binding can inspect: error
+//! messages and credentials. The `vectors` test of `baokit` runs all vectors.
 
 #![allow(clippy::indexing_slicing, clippy::panic, clippy::unwrap_used)]
 
@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 
 use baokit_core::config::{Credential, Settings};
 use baokit_core::uri::tenant::TenantGuard;
-use baokit_core::uri::{Provider, SecretPrefix, SecretUri};
+use baokit_core::uri::{ParseOptions, Provider, SecretPointer, SecretPrefix, SecretRef, SecretUri};
 use baokit_core::{Code, Error, Result};
 use secrecy::ExposeSecret;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// Returns the cases in `file`, each with its name.
 fn cases(file: &str) -> Vec<(String, Value)> {
@@ -43,6 +43,49 @@ fn text<'a>(case: &'a Value, key: &str) -> &'a str {
     case[key].as_str().unwrap_or_else(|| panic!("{key} in {case}"))
 }
 
+/// Compares a parser's result with the case's `canonical` or `code`.
+fn check_parsed(case: &Value, parsed: Result<String>) -> Result<(), String> {
+    match parsed {
+        Ok(canonical) if case["canonical"] == canonical => Ok(()),
+        Err(error) if case["code"] == error.code().as_str() => Ok(()),
+        found => Err(format!("got {found:?}")),
+    }
+}
+
+fn check_parts(case: &Value, uri: &SecretUri) -> Result<(), String> {
+    let mut found = json!({
+        "provider": uri.provider().as_str(), "mount": uri.mount(), "path": uri.path(), "fragment": uri.fragment(),
+        "version": uri.version(),
+    });
+    found.as_object_mut().unwrap().retain(|_, part| !part.is_null());
+    if case["parts"].is_null() || case["parts"] == found { Ok(()) } else { Err(format!("got {found}")) }
+}
+
+#[test]
+fn uri_vectors_pass() {
+    run("uri.json", |case| {
+        let options = ParseOptions::new().accept_legacy(case["legacy"] == true).mount(case["mount"].as_str());
+        if let Some(kind) = case["as"].as_str() {
+            let prefix = options.wildcard(kind == "wildcard").parse_prefix(text(case, "input"));
+            return check_parsed(case, prefix.map(|prefix| prefix.as_str().to_owned()));
+        }
+        let uri = options.parse(text(case, "input"));
+        uri.iter().try_for_each(|uri| check_parts(case, uri))?;
+        check_parsed(case, uri.map(|uri| uri.as_str().to_owned()))
+    });
+}
+
+#[test]
+fn pointer_vectors_pass() {
+    run("pointer.json", |case| {
+        let input = text(case, "input");
+        if case["ref"] == true {
+            return check_parsed(case, SecretRef::parse(input).map(|reference| reference.as_str().to_owned()));
+        }
+        check_parsed(case, SecretPointer::parse(input).map(|pointer| pointer.to_string()))
+    });
+}
+
 #[test]
 fn tenant_vectors_pass() {
     run("tenant.json", |case| {
@@ -63,11 +106,7 @@ fn tenant_vectors_pass() {
 #[test]
 fn uri_join_vectors_pass() {
     run("uri_join.json", |case| {
-        match baokit_core::uri::join(text(case, "folder"), text(case, "name"), case["key"].as_str()) {
-            Ok(uri) if case["canonical"] == uri => Ok(()),
-            Err(error) if case["code"] == error.code().as_str() => Ok(()),
-            found => Err(format!("got {found:?}")),
-        }
+        check_parsed(case, baokit_core::uri::join(text(case, "folder"), text(case, "name"), case["key"].as_str()))
     });
 }
 

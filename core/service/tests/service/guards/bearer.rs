@@ -1,0 +1,1 @@
+//! Tokens, keys and proofs that must be refused.

@@ -1,0 +1,1 @@
+//! Decisions of the PDP and the rules, and the permits that are stored for them.

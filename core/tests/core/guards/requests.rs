@@ -1,0 +1,1 @@
+//! Which requests are retried or redirected, and what their result may claim.

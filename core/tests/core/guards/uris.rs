@@ -1,0 +1,1 @@
+//! A URI reaches only its own secret, in an allowed mount.
