@@ -13,7 +13,8 @@ class Database:
 
 
 def test_strategy_is_added_to_one_object() -> None:
-    env = {"OPENBAO_URL": os.environ["RELEASED_DEV_URL"], "OPENBAO_TOKEN": "root", "TENANT_ALLOWED_MOUNTS": "secret,db:credentials"}
+    mounts = "secret,db:credentials"
+    env = {"OPENBAO_URL": os.environ["RELEASED_DEV_URL"], "OPENBAO_TOKEN": "root", "TENANT_ALLOWED_MOUNTS": mounts}
     service, other = VaultService(env=env), VaultService(env=env)
     service.strategies["db"] = Database()
     assert (list(service.strategies), list(other.strategies)) == (["db"], [])
