@@ -151,6 +151,7 @@ test("DPoP proofs with weak keys are rejected", async (t) => {
   const keys = {
     "small order": { alg: "EdDSA", jwk: { crv: "Ed25519", kty: "OKP", x: one.toString("base64url") } },
     "exponent is 1": { alg: "RS256", jwk: { ...makeKey("RS256").jwk, e: "AQ" } },
+    "2048 to 4096": { alg: "RS256", jwk: { e: "AQAB", kty: "RSA", n: Buffer.alloc(128, 0x81).toString("base64url") } },
   };
   for (const [reason, key] of Object.entries(keys)) {
     const bound = token({ cnf: { jkt: thumbprint(key) } });
