@@ -93,11 +93,19 @@ pub(super) async fn set<H: Host>(client: &Client<H>, uri: &SecretUri, owner: &st
 /// Stamping is skipped if the token can't access the metadata, or if the server doesn't report the metadata version
 /// (HashiCorp Vault).
 pub(super) async fn stamp_first<H: Host>(client: &Client<H>, uri: &SecretUri, behalf: &OnBehalfOf<'_>) -> Result<()> {
-    ignore_skipped_stamp(match find_metadata(client, uri, ReadOptions::new()).await {
-        Ok(Some(metadata)) if metadata.versions().current_version() > 0 => Ok(()),
-        Ok(metadata) => stamp(client, uri, metadata.as_ref(), behalf).await,
-        Err(error) => Err(error),
-    })
+    let stamped = async {
+        if has_versions(find_metadata(client, uri, ReadOptions::new()).await?.as_ref()) {
+            return Ok(());
+        }
+        // A lagging standby may miss an unowned secret, which the stamp would then take over.
+        let metadata = find_metadata(client, uri, ReadOptions::new().for_change()).await?;
+        if has_versions(metadata.as_ref()) { Ok(()) } else { stamp(client, uri, metadata.as_ref(), behalf).await }
+    };
+    ignore_skipped_stamp(stamped.await)
+}
+
+pub(super) fn has_versions(metadata: Option<&Metadata>) -> bool {
+    metadata.is_some_and(|metadata| metadata.versions().current_version() > 0)
 }
 
 fn ignore_skipped_stamp(stamped: baokit_core::Result<()>) -> Result<()> {

@@ -3,7 +3,9 @@
 use baokit_core::uri::SecretUri;
 use baokit_core::{Client, Code as CoreCode, Copied, CopyOptions, Error as CoreError, Host, ReadOptions};
 
-use super::owner::{IGNORED_STAMP_ERRORS, add_stamp, attributes_of, find_metadata, stamp, stamp_of, stamp_unguarded};
+use super::owner::{
+    IGNORED_STAMP_ERRORS, add_stamp, attributes_of, find_metadata, has_versions, stamp, stamp_of, stamp_unguarded,
+};
 use super::{OnBehalfOf, require_whole_secret};
 use crate::error::{Code, Error, Result};
 use crate::resource::Resource;
@@ -70,7 +72,7 @@ async fn stamp_first<H: Host>(
     if transfer.expects_new && !attributes_of(stored.as_ref()).is_new {
         return Err(CoreError::new(CoreCode::CasConflict).about(to.to_string()));
     }
-    if stored.as_ref().is_some_and(|stored| stored.versions().current_version() > 0) {
+    if has_versions(stored.as_ref()) {
         return Ok(false);
     }
     // A missing source must leave no metadata behind.

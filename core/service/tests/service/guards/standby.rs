@@ -105,3 +105,11 @@ fn move_keeps_the_owner_that_the_leader_has() {
     service.alice(&transfer("move", APP, NEW)).ok();
     assert_eq!(owner(&service, "new"), "ada");
 }
+
+#[test]
+fn write_does_not_take_over_an_unowned_secret_that_the_standby_lacks() {
+    let service = with_standby(NO_PDP);
+    service.put("new", json!({"a": 2}));
+    service.alice(&TestRequest::write(NEW, json!({"a": 3}))).ok();
+    assert_eq!(owner(&service, "new"), Value::Null);
+}
