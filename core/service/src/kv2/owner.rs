@@ -94,10 +94,7 @@ pub(super) async fn set<H: Host>(client: &Client<H>, uri: &SecretUri, owner: &st
 /// (HashiCorp Vault).
 pub(super) async fn stamp_first<H: Host>(client: &Client<H>, uri: &SecretUri, behalf: &OnBehalfOf<'_>) -> Result<()> {
     let stamped = async {
-        if has_versions(find_metadata(client, uri, ReadOptions::new()).await?.as_ref()) {
-            return Ok(());
-        }
-        // A lagging standby may miss an unowned secret, which the stamp would then take over.
+        // A lagging standby may miss an unowned secret, which the stamp would take over, or still have a purged one.
         let metadata = find_metadata(client, uri, ReadOptions::new().for_change()).await?;
         if has_versions(metadata.as_ref()) { Ok(()) } else { stamp(client, uri, metadata.as_ref(), behalf).await }
     };

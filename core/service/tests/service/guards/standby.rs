@@ -113,3 +113,11 @@ fn write_does_not_take_over_an_unowned_secret_that_the_standby_lacks() {
     service.alice(&TestRequest::write(NEW, json!({"a": 3}))).ok();
     assert_eq!(owner(&service, "new"), Value::Null);
 }
+
+#[test]
+fn write_owns_a_purged_secret_that_the_standby_still_has() {
+    let service = with_standby(NO_PDP);
+    service.bao("DELETE", "secret/metadata/app", &Value::Null);
+    service.alice(&TestRequest::write(APP, json!({"a": 2}))).ok();
+    assert_eq!(owner(&service, "app"), "alice");
+}
