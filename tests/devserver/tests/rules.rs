@@ -128,6 +128,7 @@ fn every_valid_form_of_a_policy_grants_its_capabilities() {
         r#"path "\x61" { policy = "\162ead" comment = "\u00e9 ${f("b")}" }"#,
         r#"{"name":"x","path":{"a":{"capabilities":["read","list"],"comment":{"b":[1]},"policy":null},"b":{}}}"#,
         r#"{"path":{"\u0061":{"policy":"read","comment":"\ud83d\ude00"}}}"#,
+        r#"{"path":{"a":{"policy":"read","comment":"${"}}}"#,
         r#"{"path":[{"a":{"capabilities":["read"]}},{"a":{"capabilities":["list"]}}]}"#,
         r#"{"path":{"a":{"capabilities":["read",],},},"path":{"a":{"capabilities":["list"]}}}"#,
     ];
@@ -188,6 +189,14 @@ fn auth_mount_max_ttl_caps_a_period_but_not_the_age() {
         server.advance(HOUR);
         assert_eq!(server.renew(&field(&login, "client_token"), "{}"), 2 * HOUR);
     }
+}
+
+#[test]
+fn role_max_ttl_caps_a_period() {
+    let mut server = Server::new();
+    let login = server.log_in("{}", r#"{"token_period":"3h","token_max_ttl":"2h"}"#);
+    assert_eq!(ttl(&login), 2 * HOUR);
+    assert_eq!(server.renew(&field(&login, "client_token"), "{}"), 2 * HOUR);
 }
 
 #[test]

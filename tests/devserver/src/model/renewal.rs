@@ -18,7 +18,7 @@ impl Model {
         let age = i64::try_from(call.now.saturating_sub(token.created).as_secs()).unwrap_or(i64::MAX);
         let mount = self.ttls_at(&token.path);
         let ttl = if token.period > 0 {
-            let ttl = mount.grant(token.period, &mut warnings);
+            let ttl = mount.limited_to(token.role_max).grant(token.period, &mut warnings);
             // Only an explicit max TTL limits the age of a periodic token.
             if token.explicit_max > 0 { ttl.min(token.explicit_max.saturating_sub(age)) } else { ttl }
         } else {

@@ -160,7 +160,7 @@ impl<'a> Lexer<'a> {
             let next = next.ok_or_else(|| self.error("literal not terminated"))?;
             match next {
                 '"' if open_braces == 0 => return Ok(text),
-                '{' if open_braces > 0 || text.ends_with('$') => open_braces += 1,
+                '{' if self.format == Format::Hcl && (open_braces > 0 || text.ends_with('$')) => open_braces += 1,
                 '}' => open_braces = open_braces.saturating_sub(1),
                 _ => {}
             }
