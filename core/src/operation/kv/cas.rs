@@ -46,7 +46,7 @@ impl CasState {
         Self { base, in_doubt: false, on_conflict: OnConflict::Fail, source: CasSource::Caller }
     }
 
-    /// Creates the state of a write that replaces whichever version the read `run` has found.
+    /// Creates the state of a write that replaces whichever version the read of `summary` has found.
     pub fn from_read(base: Observation, summary: &CallSummary, on_conflict: OnConflict) -> Self {
         let source = if summary.served_by >= ServedBy::Leader { CasSource::Leader } else { CasSource::AnyNode };
         Self { base, in_doubt: false, on_conflict, source }

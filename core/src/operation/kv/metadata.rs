@@ -160,14 +160,14 @@ impl<H: Host> Operation<'_, H> {
             // Without `cas`, a rejection can only mean that a patch found no secret.
             let Some(cas) = cas else { return Err(self.annotate_error(&summary, not_found_error(at))) };
             let mark_indeterminate = |error: Error| error.indeterminate_if(in_doubt);
-            let (held, strong_run) = match self.read_metadata(at, Guarantee::Strong).await {
+            let (held, strong_summary) = match self.read_metadata(at, Guarantee::Strong).await {
                 // Without read permission, the mismatch can't be verified.
                 Err(error) if error.code() == Code::PermissionDenied && !in_doubt => {
                     return Err(self.annotate_error(&summary, Error::new(Code::CasConflict).about(at.metadata_path())));
                 }
                 result => result.map_err(mark_indeterminate)?,
             };
-            let version = self.metadata_version(at, held.as_deref(), &strong_run).map_err(mark_indeterminate)?;
+            let version = self.metadata_version(at, held.as_deref(), &strong_summary).map_err(mark_indeterminate)?;
             if held.is_none() && mode == UpdateMode::Merge {
                 return Err(self.annotate_error(&summary, mark_indeterminate(not_found_error(at))));
             }

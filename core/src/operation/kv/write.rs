@@ -71,7 +71,7 @@ impl WriteKind {
         if let Self::IfVersion(version) = self { Some(version) } else { None }
     }
 
-    /// Returns the check-and-set state for replacing `base`, which the read `run` has found.
+    /// Returns the check-and-set state for replacing `base`, which the read of `summary` has found.
     fn cas_state(self, base: Observation, summary: &CallSummary) -> CasState {
         match self {
             Self::Write | Self::Copy => CasState::from_read(base, summary, OnConflict::StartOver),
@@ -377,7 +377,7 @@ impl<H: Host> Operation<'_, H> {
             .ok_or_else(|| self.unknown_outcome_error(&current.summary, &at.key(), reason))
     }
 
-    /// Returns `true` if a `PATCH` of the secret will probably be accepted. `run` is the read of the secret.
+    /// Returns `true` if a `PATCH` of the secret will probably be accepted. `summary` is from the read of the secret.
     ///
     /// Queries the token's capabilities instead of attempting the `PATCH`, which could add a denial to the audit log
     /// for every short-lived process.
