@@ -243,9 +243,14 @@ class OkHttpTest {
         val other = HandshakeCertificates.Builder().heldCertificate(HeldCertificate.Builder().build()).build()
         app.sslSocketFactory(tls.sslSocketFactory(), tls.trustManager).protocols(listOf(Protocol.HTTP_1_1))
 
-        fun connect() = Client(url = "https://127.0.0.1:${server.port}", token = "t", timeout = 2.0, transport = OkHttpTransport(app.build()))
+        val url = "https://127.0.0.1:${server.port}"
 
-        fun failure(client: Client) = assertThrows<BaokitException> { runBlocking { client.lookupSelf() } }.let { it.code to it.retryable }
+        fun connect() = Client(url = url, token = "t", timeout = 2.0, transport = OkHttpTransport(app.build()))
+
+        fun failure(client: Client): Pair<String, Boolean> {
+            val error = assertThrows<BaokitException> { runBlocking { client.lookupSelf() } }
+            return error.code to error.retryable
+        }
         connect().use { client ->
             server.useHttps(tls.sslSocketFactory(), false)
             val rejection = MockResponse().setResponseCode(400).setBody("""{"errors":["bad"]}""")
