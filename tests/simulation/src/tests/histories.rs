@@ -174,6 +174,9 @@ const HISTORIES: &str = "
     x commits 1, a rotate, a records begun=1, a -> CAS_CONFLICT | false-conflict
     x commits 1, a rotate, a records begun=1, a commits 2, a -> NO_LEADER | failed-but-executed
     x commits 1, a rotate, a records begun=1, a commits 2, a -> INDETERMINATE
+    // A delayed write may revive the stage after its purge. The rotation then can't recognize its own version.
+    x commits 1, a rotate, a sends, a records begun=1, a commits 2, x wipes k0.baokit-stage, a lands 1 k0.baokit-stage, a -> CAS_CONFLICT
+    x commits 1, a rotate, x wipes k0.baokit-stage, a sends, a records begun=1, a commits 2, a lands 1 k0.baokit-stage, a -> CAS_CONFLICT | false-conflict
     // After healing, a rotation finishes.
     x commits 1, a resume fresh=0 -> ROTATION_FAILED | never-finished
     x commits 1, a resume fresh=0 -> INDETERMINATE
