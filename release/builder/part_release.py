@@ -68,12 +68,25 @@ def packages(part: Part) -> None:
     part.verdict(f"{current} is the version of all packages", ", ".join(stale))
     if os.environ.get("GITHUB_REF_TYPE") == "tag":
         part.verdict("the tag matches the version", os.environ["GITHUB_REF_NAME"] != f"v{current}" and "it differs")
+    part.verdict("the crates require each other's exact version", ", ".join(_unpinned(current)))
     for crate in CRATES:
         command = ["cargo", "package", "--quiet", "--list", "--allow-dirty", "--locked", "-p", crate]
         files = children.output(command).splitlines()
         stray = [name for name in files if not CRATE_FILE.match(name)]
         missing = [f"there is no {name}" for name in ("src/lib.rs", "README.md", *LICENCES) if name not in files]
         part.verdict(f"the files of {crate}", ", ".join(stray + missing))
+
+
+def _unpinned(current: str) -> list[str]:
+    """Describes each dependency between published crates that accepts another version than `current`."""
+    text = children.output(["cargo", "metadata", "--no-deps", "--format-version=1", "--quiet"])
+    published = [it for it in json.loads(text[text.index("{") :])["packages"] if it["name"] in CRATES]
+    return [
+        f"{crate['name']} requires {it['name']} {it['req']}"
+        for crate in published
+        for it in crate["dependencies"]
+        if it["name"] in CRATES and it["kind"] != "dev" and it["req"] != f"={current}"
+    ]
 
 
 def crates(part: Part) -> None:
