@@ -4,7 +4,7 @@
 #![allow(dead_code, clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
 use std::process::Command;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Once};
 use std::time::Duration;
 
 use baokit::{Builder, Client};
@@ -38,7 +38,8 @@ pub static CAPTURE: Capture = Capture(Mutex::new(Vec::new()));
 
 impl Capture {
     pub fn start(&'static self) {
-        log::set_logger(self).unwrap();
+        static INSTALLED: Once = Once::new();
+        INSTALLED.call_once(|| log::set_logger(self).unwrap());
         log::set_max_level(LevelFilter::Trace);
     }
 
