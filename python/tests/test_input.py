@@ -193,10 +193,10 @@ def test_an_environment_without_settings():
     assert caught.value.code == "MISSING_SETTING"
 
 
-def test_constructor_points_to_from_env(monkeypatch, baokit_server):
+def test_constructor_says_that_it_reads_no_variables(monkeypatch, baokit_server):
     for name, value in baokit_server.env.items():
         monkeypatch.setenv(name, value)
-    with pytest.raises(CallerError, match=r"doesn't read variables; .* create the client with from_env"):
+    with pytest.raises(CallerError, match=r"doesn't read variables; .* create the client from the environment"):
         Client(allowed_mounts=["secret"])
     with Client.from_env(allowed_mounts=["secret"]) as client:
         client.write("openbao+kv2://secret/app#token", "value")

@@ -16,7 +16,7 @@ function start() {
 test("a client that doesn't read the variables says how to create one that does", async () => {
   const server = new DevServer();
   const options = { allowedMounts: ["secret"], fetch: server.fetch };
-  assert.throws(() => new Client(options), { code: "MISSING_SETTING", message: /doesn't read variables.*with fromEnv/ });
+  assert.throws(() => new Client(options), { code: "MISSING_SETTING", message: /doesn't read variables.*from the environment/ });
   assert.throws(() => Client.fromEnv(options), { code: "MISSING_SETTING", message: /fromEnv\(process\.env, \{ allowedMounts \}\)$/ });
   await Client.fromEnv(server.env, options).write(URI, { token: "v" });
 });

@@ -131,5 +131,5 @@ fn revocation_without_response_only_causes_a_warning() {
 fn token_in_place_of_its_path_is_not_quoted() {
     let fixture = Fixture::new();
     let outcome = fixture.command(&["logout"]).env_remove("BAO_TOKEN").env("BAO_TOKEN_PATH", "hvs.hunter2").finish();
-    assert!(outcome.stderr.contains("the token's file") && !format!("{outcome:?}").contains("hunter2"), "{outcome:?}");
+    assert!(outcome.stdout.contains("the token's file") && !format!("{outcome:?}").contains("hunter2"), "{outcome:?}");
 }

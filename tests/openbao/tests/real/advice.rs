@@ -25,7 +25,7 @@ fn from_variables(address: &str) -> Builder {
 }
 
 async fn builder_without_environment(server: AnyServer) {
-    let advice = ["doesn't read variables", "create the client with from_env"];
+    let advice = ["doesn't read variables", "create the client from the environment"];
     assert_error(Client::builder().allowed_mounts(["secret"]).build(), Code::MissingSetting, &advice);
     assert_error(Client::builder().url(server.url()).build(), Code::MissingSetting, &advice);
     from_variables(server.url()).allowed_mounts(["secret"]).build().unwrap().lookup_self().await.unwrap();
@@ -102,7 +102,7 @@ async fn stray_path(server: AnyServer) {
 }
 
 on_each! { AnyServer::all() =>
-    builder_without_environment: builder_without_environment_points_to_from_env
+    builder_without_environment: builder_without_environment_says_so
     other_provider: uri_of_other_provider_names_both_fixes
     forgotten_key: forgotten_key_is_named
     folder: folder_points_to_list

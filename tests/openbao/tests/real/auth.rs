@@ -116,7 +116,7 @@ async fn token_and_its_file(server: AnyServer) {
     let file = TempFile::new(url.rsplit(':').next().unwrap());
     let client = builder(url).token_file(file.path()).build().unwrap();
     let error = client.read(URI).await.unwrap_err();
-    assert_eq!((error.code(), error.subject()), (Code::InvalidSetting, Some(file.path())));
+    assert_eq!((error.code(), error.subject()), (Code::InvalidSetting, Some(&*format!("token_file {}", file.path()))));
     let first = make().await;
     file.put(&format!("{first}\n"));
     assert_can_read(&client).await;
@@ -225,7 +225,7 @@ async fn kubernetes(server: AnyServer) {
     assert_eq!(code(client.read(URI).await), Code::AuthenticationFailed);
     // Outside a pod, the error names the missing default token file.
     let error = builder(url).kubernetes("app").build().unwrap().read(URI).await.unwrap_err();
-    assert_eq!(error.subject(), Some("/var/run/secrets/kubernetes.io/serviceaccount/token"));
+    assert_eq!(error.subject(), Some("token_file /var/run/secrets/kubernetes.io/serviceaccount/token"));
 }
 
 async fn certificate(version: Version) {
