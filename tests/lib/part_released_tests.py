@@ -16,9 +16,15 @@ from servers import launcher
 
 # The downloaded OpenBao binaries, which no commit contains.
 SERVERS = "tests/openbao/.servers"
+REWORDED = "it expects a message that has been reworded"
 # The tests that must fail, each with its reason. Empty these when COMMIT changes.
-PYTHON_EXCEPTIONS: dict[str, str] = {}
-JAVASCRIPT_EXCEPTIONS: dict[str, str] = {}
+PYTHON_EXCEPTIONS: dict[str, str] = {
+    "tests/test_input.py::test_constructor_points_to_from_env": REWORDED,
+    "tests/test_messages.py::test_common_errors_read_well_and_their_advice_works": REWORDED,
+}
+JAVASCRIPT_EXCEPTIONS: dict[str, str] = {
+    "a client that doesn't read the variables says how to create one that does": REWORDED,
+}
 
 
 def released_tests(part: Part) -> None:
