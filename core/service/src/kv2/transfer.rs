@@ -41,7 +41,7 @@ pub(crate) async fn copy<H: Host>(
         options = options.for_move();
     }
     let is_stamped = match Box::pin(stamp_first(client, from, to, options, &transfer)).await {
-        // Continuing would give the value to whoever has just become the destination's owner.
+        // Continuing would give the value to the destination's new owner.
         Err(error) if error.code() == CoreCode::CasConflict && transfer.expects_new => {
             return Err(error.because("another request has just created the destination").into());
         }
