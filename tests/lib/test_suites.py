@@ -1,10 +1,14 @@
-"""Tests the runner: time limits, the display, the strictness of clippy, `-k`, the table of suites, and `tests/run changed`."""
+"""Tests the runner: time limits, orphans, the display, the strictness of clippy, `-k`, the suites, and `tests/run changed`."""
 
 import io
 import os
 import re
+import signal
+import subprocess
 import sys
 import unittest
+from collections.abc import Callable
+from operator import methodcaller
 from unittest import mock
 
 import display
@@ -22,6 +26,42 @@ class TimeLimit(unittest.TestCase):
         for line, status in (("   Compiling baokit", 0), ("waiting", None)):
             script = f"for step in $(seq 35); do echo '{line}'; sleep 0.1; done"
             self.assertEqual(run(["sh", "-c", script], timeout=3, quiet=True)[0], status, line)
+
+
+# Runs itself as a nested runner, which starts a server in a new session and prints its ID.
+RUNNER = """
+import signal, sys, time, children, orphans
+# The caller may ignore these, as `nohup` does.
+signal.signal(signal.SIGINT, signal.default_int_handler)
+signal.signal(signal.SIGHUP, signal.SIG_DFL)
+if sys.argv[1] == "outer":
+    orphans.stop_at_exit()
+    children.run([sys.executable, "-uBc", sys.argv[2], "inner"], timeout=float(sys.argv[3]))
+    sys.exit(7)
+with children.server(["sleep", "120"]) as (server, _):
+    print("server", server.pid)
+    time.sleep(120)
+"""
+
+
+@unittest.skipUnless(sys.platform == "linux", "only Linux hands orphans to an ancestor")
+class Orphans(unittest.TestCase):
+    def status_after(self, stop: Callable[[subprocess.Popen], None], timeout: int = 60) -> int:
+        command = [sys.executable, "-uBc", RUNNER, "outer", RUNNER, str(timeout)]
+        pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
+        with subprocess.Popen(command, cwd=ROOT, env=os.environ | {"PYTHONPATH": str(ROOT / "tests" / "lib")}, **pipes) as runner:
+            server = next(int(line.split()[1]) for line in runner.stdout if line.startswith("server "))
+            stop(runner)
+            self.assertIn("sleep", runner.communicate(timeout=60)[1].partition("still running:")[2])
+        self.assertFalse(os.path.exists(f"/proc/{server}"))
+        return runner.returncode
+
+    def test_signal_stops_the_server_of_a_nested_runner(self) -> None:
+        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+            self.assertEqual(self.status_after(methodcaller("send_signal", number)), 128 + number)
+
+    def test_time_limit_stops_it_too(self) -> None:
+        self.assertEqual(self.status_after(lambda _: None, timeout=5), 7)
 
 
 class Display(unittest.TestCase):
