@@ -100,6 +100,9 @@ def files() -> Iterator[tuple[str, str]]:
         blocks["distant"] = distant_table(figures["distant"])
     if "rotation" in figures:
         blocks["rotation"] = rotation_table(figures["rotation"])
+    if "crudservice" in figures:
+        blocks["crudservice"] = crudservice_table(figures["crudservice"])
+        blocks["crudservice headline"] = _crudservice_headline(figures["crudservice"])
     if "login" in figures and "sizes" in figures:
         blocks["footprint"] = _footprint(figures["login"]["languages"], figures["sizes"])
     for name in ("README.md", "docs/performance.md", "tests/bench/README.md"):
@@ -163,6 +166,22 @@ def rotation_table(policies: dict[str, Any]) -> str:
         for client, cell in clients.items()
     ]
     return _table([("policy", "client", "requests", "Raft entries", "time"), *rows])
+
+
+def crudservice_table(requests: dict[str, Any]) -> str:
+    def row(title: str, applications: dict[str, Any]) -> list[str]:
+        peer, *ours = applications.values()
+        return [title, _time(peer, "cpu"), *(f"{_time(cell, 'cpu')} ({cell['ratio']:.2f})" for cell in ours)]
+
+    return _table([["CPU time of", *next(iter(requests.values()))], *(row(*it) for it in requests.items())])
+
+
+def _crudservice_headline(requests: dict[str, Any]) -> str:
+    _, asgi, classes = (f"{cell['ratio']:.2f}" for cell in requests["a read"].values())
+    return (
+        f"[In a FastAPI service](docs/performance.md#a-fastapi-service), a checked read takes {asgi} of the CPU time of PyJWT "
+        f"and hvac with baokit's ASGI app, and {classes} with its classes for CRUDService."
+    )
 
 
 def login_table(login: dict[str, Any]) -> str:

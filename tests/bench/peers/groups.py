@@ -2,19 +2,16 @@
 
 from __future__ import annotations
 
-import socket
 import subprocess
-import time
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple
 
-from children import CannotRun
 from ports import free_port
 
 from . import builds, programs, workloads
 from .builds import rust_binary, target
-from .processes import CLIENT_CORE, STUB_CORE, Command, Process, started
+from .processes import CLIENT_CORE, STUB_CORE, Command, Process, started, wait_for_listener
 from .programs import BAOKIT_JARS, DRIVER_JARS, OKHTTP_JARS, SPRING_JARS, Server
 from .workloads import FLIGHT, LARGE, LIST, ONE, QUEUED, START, WRITE, Workload
 
@@ -105,7 +102,8 @@ def _kotlin(server: Server, _: ExitStack) -> Setup:
 
 
 def _api(server: Server, stack: ExitStack) -> Setup:
-    ours, bare, bao = addresses = [f"127.0.0.1:{free_port()}" for _ in range(3)]
+    ports = [free_port() for _ in range(3)]
+    ours, bare, bao = addresses = [f"127.0.0.1:{port}" for port in ports]
     checks = {"SECRETS_API_REQUIRE_AUTH": "true", "SECRETS_ENFORCE_SCOPES": "true", "OIDC_ISSUER": server.url}
     service = checks | {"BIND": ours, "AUDIT_FILE": "/dev/null", "LOG_LEVEL": "error"}
     config = server.folder / "proxy.hcl"
@@ -116,20 +114,10 @@ def _api(server: Server, stack: ExitStack) -> Setup:
         Command([builds.BAO, "proxy", f"-config={config}"], server.env(BAO_CACERT=server.ca, BAO_LOG_LEVEL="error")),
     ]
     servers = [stack.enter_context(started(command, output=subprocess.DEVNULL)) for command in commands]
-    for address in addresses:
-        _wait_for(address)
+    for port in ports:
+        wait_for_listener(port)
     load = Command([rust_binary("fixture"), "load", server.folder], server.env(**dict(zip(API.clients, addresses, strict=True))))
     return Setup(load, {}, dict(zip(API.clients, servers, strict=True)), STUB_CORE)
-
-
-def _wait_for(address: str) -> None:
-    host, port = address.split(":")
-    for _ in range(600):
-        with socket.socket() as probe:
-            if probe.connect_ex((host, int(port))) == 0:
-                return
-        time.sleep(0.1)
-    raise CannotRun(f"no proxy listens on {address}")
 
 
 _SEQUENTIAL = [workload for workload in workloads.CLIENT if workload not in (FLIGHT, QUEUED)]

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import os
 import select
+import socket
 import subprocess
 import time
 from contextlib import contextmanager
@@ -76,6 +77,15 @@ def cpu_time(pid: int) -> float:
     """Returns the seconds that all threads of a process have run, with the scheduler's precision."""
     # The ID that clock_getcpuclockid(3) returns, which Python doesn't wrap.
     return time.clock_gettime(~pid << 3 | 2)
+
+
+def wait_for_listener(port: int) -> None:
+    for _ in range(600):
+        with socket.socket() as probe:
+            if probe.connect_ex(("127.0.0.1", port)) == 0:
+                return
+        time.sleep(0.1)
+    raise CannotRun(f"nothing listens on port {port}")
 
 
 @contextmanager

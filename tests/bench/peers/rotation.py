@@ -26,7 +26,7 @@ def measure(*, is_smoke_test: bool) -> dict[str, dict[str, dict[str, float]]]:
         root = cluster.Api(nodes.as_root)
         writers: dict[tuple[str, str], list[Process]] = {}
         for number, (policy, capabilities) in enumerate(POLICIES.items()):
-            server = _with_policy(nodes, root, f"rotation-{number}", capabilities)
+            server = with_policy(nodes, root, f"rotation-{number}", capabilities)
             for client in CLIENTS:
                 # HAProxy assigns each connection to the next node, so a client runs in one process per node.
                 paths = [f"rotation/{number}/{client}/{node}" for node in range(cluster.NODES)]
@@ -44,7 +44,7 @@ def measure(*, is_smoke_test: bool) -> dict[str, dict[str, dict[str, float]]]:
     return {policy: {client: _medians(samples[policy, client]) for client in CLIENTS} for policy in POLICIES}
 
 
-def _with_policy(nodes: cluster.Cluster, root: cluster.Api, name: str, capabilities: list[str]) -> Server:
+def with_policy(nodes: cluster.Cluster, root: cluster.Api, name: str, capabilities: list[str]) -> Server:
     root.send("PUT", f"sys/policies/acl/{name}", {"policy": f'path "secret/*" {{ capabilities = {json.dumps(capabilities)} }}'})
     return nodes.with_other_token(root.send("POST", "auth/token/create", {"policies": [name]})["auth"]["client_token"])
 

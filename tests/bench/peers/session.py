@@ -17,7 +17,21 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import figures
 from children import CannotRun
 
-from . import builds, comparisons, distant, failover, groups, login, reads, rotation, rounds, sizes, summary, workloads
+from . import (
+    builds,
+    comparisons,
+    crudservice,
+    distant,
+    failover,
+    groups,
+    login,
+    reads,
+    rotation,
+    rounds,
+    sizes,
+    summary,
+    workloads,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -25,7 +39,7 @@ if TYPE_CHECKING:
 GROUPS = [group.name for group in groups.ALL]
 WORKLOADS = [workload.name for workload in workloads.CLIENT + workloads.API]
 # The parts that aren't a group of clients on the stub.
-OTHERS = ["failover", "login", "distant", "rotation", "sizes", "cluster"]
+OTHERS = ["failover", "login", "distant", "rotation", "crudservice", "sizes", "cluster"]
 # A connection per lane, for each client in a group.
 OPEN_FILES = 4096
 # Some of the figures, in the format of figures.json.
@@ -95,6 +109,11 @@ def _parts(names: list[str], *, is_smoke_test: bool) -> list[Part]:
         ),
         Part(
             "rotation", [builds.python, builds.cluster], partial(on_cluster, "rotation", rotation.measure, figures.rotation_table)
+        ),
+        Part(
+            "crudservice",
+            [builds.python, builds.cluster],
+            partial(on_cluster, "crudservice", crudservice.measure, figures.crudservice_table),
         ),
         Part("sizes", languages, installed),
         Part(

@@ -1,0 +1,14 @@
+"""Serves one of the three applications. The arguments are its module and its port."""
+
+import logging
+import os
+import sys
+
+import uvicorn
+
+module, port = sys.argv[1:]
+audit = logging.getLogger("baokit.audit")
+audit.setLevel(logging.INFO)
+audit.addHandler(logging.FileHandler(os.environ["AUDIT_LOG"]))
+# The load pauses for the other applications' turns, and must keep its connections meanwhile.
+uvicorn.run(f"{module}:app", host="127.0.0.1", port=int(port), log_level="error", timeout_keep_alive=600)
