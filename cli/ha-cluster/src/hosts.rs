@@ -63,12 +63,8 @@ impl Members {
     /// Fails if there is no leader, or the client may not list the members.
     pub async fn look(client: Client) -> Result<Self> {
         let mut autopilot = client.sys().raft().autopilot_state().await?;
-        // A newly elected leader reports all other nodes as unhealthy for a few seconds.
-        let is_new = |state: &AutopilotState| {
-            state.servers.len() > 1 && state.servers.values().all(|server| server.id == state.leader || !server.healthy)
-        };
         let poller = Poller::new(CONTACT_TIMEOUT);
-        while is_new(&autopilot) && poller.wait().await {
+        while lags_behind_election(&autopilot) && poller.wait().await {
             autopilot = client.sys().raft().autopilot_state().await?;
         }
         let servers = client.sys().raft().configuration().await?.servers;
@@ -347,6 +343,13 @@ impl Members {
     }
 }
 
+/// Returns `true` if fewer voters are reported as healthy than it took to elect the leader. A new leader reports each
+/// other node as unhealthy until it has that node's heartbeat, which takes a few seconds.
+fn lags_behind_election(state: &AutopilotState) -> bool {
+    let is_healthy = |id: &&String| state.servers.get(*id).is_some_and(|server| server.healthy);
+    state.voters.iter().filter(is_healthy).count() <= state.voters.len() / 2
+}
+
 /// Splits `[scheme://]host[:port]`, with OpenBao's defaults. An IPv6 address is returned without brackets.
 fn split_address(text: &str) -> (&str, &str, &str) {
     let (scheme, rest) = text.trim_end_matches('/').split_once("://").unwrap_or(("https", text));
@@ -357,7 +360,29 @@ fn split_address(text: &str) -> (&str, &str, &str) {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Map, json};
+
     use super::*;
+
+    #[test]
+    fn health_is_outdated_while_it_lacks_a_quorum() {
+        for (healthy, voters, expected) in [(1, 1, false), (1, 3, true), (2, 3, false), (2, 4, true), (3, 4, false)] {
+            let server = |number: usize| {
+                let id = number.to_string();
+                let server = json!({
+                    "id": id, "address": "", "node_status": "alive", "status": "voter", "healthy": number < healthy,
+                    "last_contact": "0s", "last_index": 1,
+                });
+                (id, server)
+            };
+            let servers: Map<_, _> = (0..voters).map(server).collect();
+            let ids: Vec<_> = servers.keys().collect();
+            let state =
+                json!({"healthy": false, "failure_tolerance": 0, "leader": "0", "voters": ids, "servers": servers});
+            let state = serde_json::from_value(state).unwrap();
+            assert_eq!(lags_behind_election(&state), expected, "{healthy} of {voters}");
+        }
+    }
 
     #[test]
     fn new_host_may_be_an_address() {
