@@ -308,11 +308,11 @@ fn ending(target: &str, outcome: &Result<model::Response, Failure>) -> Ending {
 
 /// Returns the token from a login response and the time until which the client must not log in again. This is well
 /// before expiry, because the lease may have started when the login was sent, and a client may replace the token during
-/// the last third of the lease.
+/// the last third of the lease. Jitter makes that up to a tenth of the lease earlier.
 fn lease(sent: Duration, response: &model::Response) -> Option<(String, Duration)> {
     let body: serde_json::Value = serde_json::from_slice(&response.body).ok()?;
     let (auth, lease) = (body.get("auth")?, body.pointer("/auth/lease_duration")?.as_u64()?);
-    let good = Duration::from_secs(lease).mul_f64(0.6).saturating_sub(Duration::from_secs(1));
+    let good = Duration::from_secs(lease).mul_f64(1.0 - 1.0 / 3.0 - 0.1).saturating_sub(Duration::from_secs(1));
     Some((auth.get("client_token")?.as_str()?.to_owned(), sent.saturating_add(good)))
 }
 

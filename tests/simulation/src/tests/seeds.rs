@@ -102,6 +102,14 @@ fn write_from_before_a_purge_is_a_known_limit() {
     }
 }
 
+/// In these runs, a token that can't be renewed is replaced with nearly the largest jitter.
+#[test]
+fn earliest_replacement_of_a_token_is_no_needless_login() {
+    for seed in [2_027_010_411_605, 2_027_010_447_564] {
+        assert_eq!(run(seed, &Plan::default()).violations, [], "seed {seed}");
+    }
+}
+
 /// In this run, the token lookup before a new lease overtakes another call's renewal of the token.
 #[test]
 fn new_lease_accounts_for_concurrent_token_renewal() {
