@@ -18,7 +18,7 @@ const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
 /// A write acknowledged this soon after the kill is ignored: its response was already buffered.
 const BUFFERED: Duration = Duration::from_millis(200);
 
-/// The limit for the median of what baokit adds to the cluster's write downtime, whether the leader is killed or hangs.
+/// The maximum that baokit may add to the cluster's own median write downtime, whether the leader is killed or hangs.
 const MAX_EXTRA_DOWNTIME: Duration = Duration::from_secs(1);
 
 /// With fewer samples the median is unreliable, so it is printed but not checked.
@@ -75,15 +75,6 @@ impl Gaps {
         self.cluster.push(own);
         Ok(())
     }
-
-    /// Returns the median of how much later than the plain client the node list's client wrote again.
-    ///
-    /// While standbys redirect to the dead leader, baokit probes once a second, so its downtimes are close to whole
-    /// seconds. The difference of the two medians would thus depend mostly on the cluster's own median.
-    fn extra_downtime(&self) -> Duration {
-        let pairs = self.nodes.iter().zip(&self.cluster);
-        quantile(&pairs.map(|(nodes, own)| nodes.saturating_sub(*own)).collect::<Vec<_>>(), 0.5)
-    }
 }
 
 /// Repairs the cluster, stops the load, and checks the history.
@@ -101,18 +92,18 @@ pub(crate) async fn finish(
     let figures = verify(plain, leader, &recorder.operations(), DEADLINE, &mut report).await?;
     let mut text = format!("{title}; {figures}");
     if !gaps.nodes.is_empty() {
-        let extra = gaps.extra_downtime();
+        let (nodes, own) = (quantile(&gaps.nodes, 0.5), quantile(&gaps.cluster, 0.5));
         let line = |times| format!("{:.1?} (longest {:.1?})", quantile(times, 0.5), quantile(times, 1.0));
         text = format!(
             "{text}; median write downtime: node list {}, HAProxy {}, plain client {}; \
-             median difference {:.2} s",
+             difference {:+.2} s",
             line(&gaps.nodes),
             line(&gaps.balancer),
             line(&gaps.cluster),
-            extra.as_secs_f64(),
+            nodes.as_secs_f64() - own.as_secs_f64(),
         );
-        if gaps.nodes.len() >= MIN_SAMPLES && extra > MAX_EXTRA_DOWNTIME {
-            report.violation("in most failovers, write downtime exceeded the cluster's by more than a second");
+        if gaps.nodes.len() >= MIN_SAMPLES && nodes > own + MAX_EXTRA_DOWNTIME {
+            report.violation("median write downtime exceeds the cluster's by more than a second");
         }
     }
     report.summary = format!("{text}; {} violations", report.count);
