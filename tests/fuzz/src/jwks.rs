@@ -66,15 +66,20 @@ fn key_set(fixture: &Fixture, data: &[u8]) -> Verdict {
         if accepts(&world, &bearer, token) {
             let key: Value = serde_json::from_str(key).expect("the key is JSON");
             let set = held["keys"].as_array().expect("the set has keys");
-            let is_it = |candidate: &Value| {
-                let has_same_strings =
-                    ["kty", "crv", "x", "y"].iter().all(|name| key[name] == candidate[name] || key.get(name).is_none());
-                has_same_strings && ["n", "e"].iter().all(|name| number(&key[name]) == number(&candidate[name]))
-            };
-            assert!(set.iter().any(is_it), "a token was accepted whose key is not in the set");
+            let is_in_set = set.iter().any(|candidate| is_same_key(&key, candidate));
+            assert!(is_in_set, "a token was accepted whose key is not in the set");
         }
     }
     Verdict::Keep
+}
+
+/// Compares only the members that `key` has: RFC 7517 ignores others, such as an `e` in an Ed25519 key.
+fn is_same_key(key: &Value, candidate: &Value) -> bool {
+    let mut members = ["kty", "crv", "x", "y", "n", "e"].into_iter().filter(|name| key.get(name).is_some());
+    members.all(|name| match name {
+        "n" | "e" => number(&key[name]) == number(&candidate[name]),
+        _ => key[name] == candidate[name],
+    })
 }
 
 /// Decodes a base64url integer, dropping leading zeros.
