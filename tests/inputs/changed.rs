@@ -58,7 +58,9 @@ impl Mutation {
 fn fuzz(name: &str) {
     let target = target(name).unwrap();
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../fuzz/seeds").join(name);
-    let seeds: Vec<_> = fs::read_dir(folder).unwrap().map(|file| fs::read(file.unwrap().path()).unwrap()).collect();
+    let mut seeds: Vec<_> = fs::read_dir(folder).unwrap().map(|file| fs::read(file.unwrap().path()).unwrap()).collect();
+    // A folder's order differs between machines, and `PROPTEST_RNG_SEED` must give the same inputs on all.
+    seeds.sort();
     assert!(seeds.iter().filter(|seed| target(seed) == Verdict::Keep).count() > 0, "no seed of {name} reaches it");
 
     let config = Config { cases: INPUTS, failure_persistence: None, ..Config::default() };

@@ -46,6 +46,8 @@ def environment(extra=None):
     # Most runs build everything once, and nobody looks with a debugger: a fifth of the time of each build.
     merged.setdefault("CARGO_INCREMENTAL", "0")
     merged.setdefault("CARGO_PROFILE_DEV_DEBUG", "0")
+    # With a random seed, a property test could fail for a commit that has nothing to do with it.
+    merged.setdefault("PROPTEST_RNG_SEED", "1")
     if sys.platform == "darwin":
         # The interpreter supplies the Python module's missing symbols. maturin tells the linker so, but cargo doesn't.
         for target in ("AARCH64", "X86_64"):
