@@ -8,13 +8,19 @@ import ctypes
 import os
 import signal
 import sys
-from collections.abc import Iterator
+import time
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from pathlib import Path
+from types import FrameType
 from typing import NamedTuple
 
+PR_SET_PDEATHSIG = 1
 PR_SET_CHILD_SUBREAPER = 36
 FORWARDED = {signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT}
+REPEAT_SECONDS = 1
+
+Handler = Callable[[int, FrameType | None], object]
 
 
 class Child(NamedTuple):
@@ -30,22 +36,43 @@ def stop_at_exit() -> None:
     """
     if sys.platform != "linux" or ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) != 0:
         return
+    # In `tests/run > >(tee log)`, the shell has started `tee` as a child of this process.
+    inherited = {child.pid for child in _children()}
     awaited = FORWARDED | {signal.SIGCHLD}
     previous = signal.pthread_sigmask(signal.SIG_BLOCK, awaited)
     runner = os.fork()
     if runner == 0:
+        # The parent can't forward SIGKILL.
+        ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, signal.SIGTERM, 0, 0, 0)
         signal.pthread_sigmask(signal.SIG_SETMASK, previous)
         return
 
     while (status := _reap(runner)) is None:
         received = signal.sigwaitinfo(awaited)
-        # A signal without a sender is from the terminal, which has sent it to the runner too.
-        if received.si_signo in FORWARDED and received.si_pid != 0:
+        if received.si_signo in FORWARDED:
             os.kill(runner, received.si_signo)
 
-    if names := _kill_descendants():
-        print(f"stopped what was still running: {', '.join(sorted(names))}", file=sys.stderr)
+    if names := _kill_descendants(inherited):
+        # The terminal may be gone.
+        with suppress(OSError):
+            print(f"stopped what was still running: {', '.join(sorted(names))}", file=sys.stderr)
     sys.exit(status if status >= 0 else 128 - status)
+
+
+def without_repeats(handler: Handler) -> Handler:
+    """Wraps a signal handler so that it ignores an immediate repeat, which would interrupt the cleanup.
+
+    A signal to the process group, such as Ctrl-C, reaches the runner twice: directly, and forwarded by its parent.
+    """
+    ignore_until = 0.0
+
+    def handle(number: int, frame: FrameType | None) -> None:
+        nonlocal ignore_until
+        if time.monotonic() >= ignore_until:
+            ignore_until = time.monotonic() + REPEAT_SECONDS
+            handler(number, frame)
+
+    return handle
 
 
 def _reap(runner: int) -> int | None:
@@ -58,9 +85,10 @@ def _reap(runner: int) -> int | None:
             return os.waitstatus_to_exitcode(status)
 
 
-def _kill_descendants() -> set[str]:
+def _kill_descendants(inherited: set[int]) -> set[str]:
     """Kills one generation after the other, since each kill hands this process new orphans. Returns their names."""
-    names, foreign = set(), set()
+    names = set()
+    foreign = set(inherited)
     while children := [child for child in _children() if child.pid not in foreign]:
         for child in children:
             try:

@@ -20,6 +20,8 @@ from children import ROOT, run
 from report import Part
 from suites import FILTERABLE, MORE, NIGHTLY, SUITES, USUAL
 
+LIB = ROOT / "tests" / "lib"
+
 
 class TimeLimit(unittest.TestCase):
     def test_only_a_build_that_progresses_may_exceed_it(self) -> None:
@@ -43,13 +45,26 @@ with children.server(["sleep", "120"]) as (server, _):
     time.sleep(120)
 """
 
+# Its cleanup takes long enough for a second signal to interrupt it.
+CLEANING_RUNNER = """
+import signal, sys, time, orphans
+orphans.stop_at_exit()
+signal.signal(signal.SIGTERM, orphans.without_repeats(lambda *_: sys.exit(143)))
+try:
+    print("started")
+    time.sleep(60)
+finally:
+    time.sleep(0.5)
+    print("cleaned up")
+"""
+
 
 @unittest.skipUnless(sys.platform == "linux", "only Linux hands orphans to an ancestor")
 class Orphans(unittest.TestCase):
     def status_after(self, stop: Callable[[subprocess.Popen], None], timeout: int = 60) -> int:
         command = [sys.executable, "-uBc", RUNNER, "outer", RUNNER, str(timeout)]
         pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
-        with subprocess.Popen(command, cwd=ROOT, env=os.environ | {"PYTHONPATH": str(ROOT / "tests" / "lib")}, **pipes) as runner:
+        with subprocess.Popen(command, cwd=ROOT, env=os.environ | {"PYTHONPATH": str(LIB)}, **pipes) as runner:
             server = next(int(line.split()[1]) for line in runner.stdout if line.startswith("server "))
             stop(runner)
             self.assertIn("sleep", runner.communicate(timeout=60)[1].partition("still running:")[2])
@@ -60,8 +75,25 @@ class Orphans(unittest.TestCase):
         for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
             self.assertEqual(self.status_after(methodcaller("send_signal", number)), 128 + number)
 
-    def test_time_limit_stops_it_too(self) -> None:
+    def test_time_limit_stops_the_server_of_a_nested_runner(self) -> None:
         self.assertEqual(self.status_after(lambda _: None, timeout=5), 7)
+
+    def output_after(self, stop: Callable[[subprocess.Popen], None]) -> str:
+        command = [sys.executable, "-uBc", CLEANING_RUNNER]
+        with subprocess.Popen(command, cwd=LIB, stdout=subprocess.PIPE, text=True, start_new_session=True) as runner:
+            self.assertEqual(runner.stdout.readline(), "started\n")
+            stop(runner)
+            return runner.communicate(timeout=30)[0]
+
+    def test_signal_to_the_process_group_does_not_interrupt_the_cleanup(self) -> None:
+        self.assertEqual(self.output_after(lambda runner: os.killpg(runner.pid, signal.SIGTERM)), "cleaned up\n")
+
+    def test_sigkill_stops_the_run(self) -> None:
+        self.assertEqual(self.output_after(methodcaller("kill")), "cleaned up\n")
+
+    def test_process_that_receives_the_output_keeps_running(self) -> None:
+        script = 'exec "$0" -Bc "import orphans; orphans.stop_at_exit(); print(7)" > >(sort)'
+        self.assertEqual(run(["bash", "-c", script, sys.executable], cwd=LIB, timeout=60, quiet=True), (0, "7\n"))
 
 
 class Display(unittest.TestCase):
