@@ -206,8 +206,10 @@ def broken_rules(part: Part) -> None:
 
 
 def fuzz(part: Part) -> None:
-    """fuzzes each parser of untrusted input for 10 seconds; `tests/fuzz/run` takes longer times"""
+    """fuzzes each parser of untrusted input for 10 seconds, and runs core's property tests with a seed that changes each day"""
     part.check("tests/fuzz/run", ["tests/fuzz/run", "--seconds", "10"], env=built.LINTED, expect=built.findings)
+    seed = {"PROPTEST_RNG_SEED": time.strftime("%Y%m%d", time.gmtime())}
+    built.test(part, SANS_IO.__contains__, scope=built.CLIENT_SCOPE, env=seed)
 
 
 def bench(part: Part) -> None:
