@@ -104,7 +104,7 @@ fn write_from_before_a_purge_is_a_known_limit() {
 
 /// In these runs, a token that can't be renewed is replaced with nearly the largest jitter.
 #[test]
-fn earliest_replacement_of_a_token_is_no_needless_login() {
+fn earliest_replacement_of_a_token_is_not_reported_as_a_needless_login() {
     for seed in [2_027_010_411_605, 2_027_010_447_564] {
         assert_eq!(run(seed, &Plan::default()).violations, [], "seed {seed}");
     }
