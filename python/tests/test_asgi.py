@@ -71,6 +71,33 @@ def test_chunked_and_prefixed_requests_succeed_and_invalid_ones_fail(api: Secret
     asyncio.run(main())
 
 
+@pytest.mark.parametrize(
+    ("version", "headers", "is_read"),
+    [
+        ("1.1", [], False),
+        ("1.1", [(b"content-length", b"2")], True),
+        ("1.1", [(b"transfer-encoding", b"chunked")], True),
+        ("2", [], True),
+    ],
+)
+def test_body_of_a_get_is_read_before_the_response_if_it_may_have_one(
+    api: SecretsApi, version: str, headers: list[tuple[bytes, bytes]], is_read: bool
+) -> None:
+    events = []
+
+    async def receive() -> dict[str, Any]:
+        await asyncio.sleep(0.05)
+        events.append("http.request")
+        return {"type": "http.request", "body": b"{}", "more_body": False}
+
+    async def send(message: dict[str, Any]) -> None:
+        events.append(message["type"])
+
+    scope = {"type": "http", "http_version": version, "method": "GET", "path": "/api/secrets/value", "headers": headers}
+    asyncio.run(api({**scope, "query_string": b"uri=" + URI.replace("#", "%23").encode()}, receive, send))
+    assert events[0] == ("http.request" if is_read else "http.response.start")
+
+
 def test_oversized_body_is_rejected(api: SecretsApi) -> None:
     async def main() -> None:
         status, _, error = await call(api, "POST", "/api/secrets/rotate", *[b" " * 65536] * 33)

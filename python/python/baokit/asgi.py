@@ -135,8 +135,8 @@ class SecretsApi:
         peer = (scope.get("client") or ("", 0))[0]
         warn_if_events_are_lost()
         exchange = self._api.begin(scope["method"], path, scope["query_string"], headers, peer)
-        # No endpoint uses the body of a GET, and a task to forward it would add about a tenth to a read's CPU time.
-        if scope["method"] == "GET":
+        # A task to forward the empty body would add about a tenth to a read's CPU time.
+        if _is_get_without_body(scope):
             exchange.push(b"", False)
             await _respond(exchange, receive, send)
             return
@@ -186,6 +186,16 @@ class _Factory:
             client = AsyncClient.from_env(self._checks.snapshot, **self._settings)
             self._checks.require_tenant(client)
         return _SecretsApi(self._checks.new_enforcer(client))
+
+
+def _is_get_without_body(scope: Message) -> bool:
+    """Returns `True` if the headers rule out a body, which those of HTTP/2 can't.
+
+    No endpoint uses the body of a GET, but in Hypercorn an unread one blocks the next request on the connection.
+    """
+    if scope["method"] != "GET" or scope.get("http_version") not in ("1.0", "1.1"):
+        return False
+    return not any(name.lower() in (b"content-length", b"transfer-encoding") for name, _ in scope["headers"])
 
 
 @clears_frames
