@@ -144,7 +144,8 @@ class Part:
             pass
         except CannotRun as error:
             self.verdict(self.name, str(error))
-        self.seconds, self.busy = time.monotonic() - started, used.seconds
+        finally:
+            self.seconds, self.busy = time.monotonic() - started, used.seconds
         if self.passed + self.failed + self.skipped == 0 and not self.pattern:
             self.verdict(self.name, "no test ran")
         self.finished.add(self.name)
