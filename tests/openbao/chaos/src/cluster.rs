@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use baokit::SecretValue;
 use baokit_openbao::Version;
-use ha_cluster::{Cluster, Error, NodeId, Options, Result};
+use ha_cluster::{Cluster, Error, NodeId, Options, Result, Status};
 use serde_json::json;
 
 use crate::{log, progress};
@@ -143,19 +143,36 @@ pub async fn until(limit: Duration, what: &str, mut is_true: impl AsyncFnMut() -
 /// # Errors
 /// Times out after two minutes.
 pub async fn until_healthy(cluster: &Cluster) -> Result<NodeId> {
-    let mut leader = None;
-    until(HEALTH_TIMEOUT, "every node is a healthy voter and one leads", async || {
+    let deadline = Instant::now() + HEALTH_TIMEOUT;
+    loop {
         let status = cluster.status().await?;
-        // Require exactly one leader, because a leader that was deposed while paused still claims leadership.
-        let leaders: Vec<_> = status.nodes.iter().filter(|node| node.leader == Some(true)).collect();
-        leader = match leaders.as_slice() {
-            [only] if status.is_healthy() => Some(only.id),
-            _ => None,
-        };
-        Ok(leader.is_some())
-    })
-    .await?;
-    leader.ok_or_else(|| Error::new("the cluster has no leader", "see `status`"))
+        if let Some(leader) = healthy_leader(&status) {
+            return Ok(leader);
+        }
+        if Instant::now() >= deadline {
+            return Err(unhealthy(&status));
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
+
+/// Returns the nodes that claim leadership. A leader that was deposed while paused may be among them.
+fn claimants(status: &Status) -> Vec<NodeId> {
+    status.nodes.iter().filter(|node| node.leader == Some(true)).map(|node| node.id).collect()
+}
+
+fn healthy_leader(status: &Status) -> Option<NodeId> {
+    match claimants(status).as_slice() {
+        [only] if status.is_healthy() => Some(*only),
+        _ => None,
+    }
+}
+
+/// Returns the error for a cluster that didn't recover. It quotes the problems, because the folder is removed next.
+fn unhealthy(status: &Status) -> Error {
+    let what =
+        format!("the cluster is not healthy after {} s: {}", HEALTH_TIMEOUT.as_secs(), status.problems.join("; "));
+    Error::new(what, "reproduce it on a persistent cluster and see the node logs")
 }
 
 /// Restores every node that is down, paused or sealed, waits until the cluster is healthy, and returns the leader.
@@ -169,11 +186,7 @@ pub async fn repair(cluster: &Cluster) -> Result<NodeId> {
     for (id, _) in cluster.nodes() {
         cluster.start(id).await?;
     }
-    let claims = async || {
-        let status = cluster.status().await?;
-        let leaders = status.nodes.iter().filter(|node| node.leader == Some(true));
-        Ok::<_, Error>(leaders.map(|node| node.id).collect::<Vec<_>>())
-    };
+    let claims = async || cluster.status().await.map(|status| claimants(&status));
     let deadline = Instant::now() + STALE_LEADER_TIMEOUT;
     while claims().await?.len() > 1 {
         if Instant::now() > deadline {
