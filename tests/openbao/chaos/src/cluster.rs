@@ -143,6 +143,11 @@ pub async fn until(limit: Duration, what: &str, mut is_true: impl AsyncFnMut() -
 /// # Errors
 /// Times out after two minutes.
 pub async fn until_healthy(cluster: &Cluster) -> Result<NodeId> {
+    poll_health(cluster, async |_| Ok(())).await
+}
+
+/// Like [`until_healthy`], and passes each status that isn't healthy to `on_unhealthy`.
+async fn poll_health(cluster: &Cluster, mut on_unhealthy: impl AsyncFnMut(&Status) -> Result<()>) -> Result<NodeId> {
     let deadline = Instant::now() + HEALTH_TIMEOUT;
     loop {
         let status = cluster.status().await?;
@@ -152,6 +157,7 @@ pub async fn until_healthy(cluster: &Cluster) -> Result<NodeId> {
         if Instant::now() >= deadline {
             return Err(unhealthy(&status));
         }
+        on_unhealthy(&status).await?;
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }
@@ -186,23 +192,30 @@ pub async fn repair(cluster: &Cluster) -> Result<NodeId> {
     for (id, _) in cluster.nodes() {
         cluster.start(id).await?;
     }
-    let claims = async || cluster.status().await.map(|status| claimants(&status));
-    let deadline = Instant::now() + STALE_LEADER_TIMEOUT;
-    while claims().await?.len() > 1 {
-        if Instant::now() > deadline {
-            let leader = cluster.leader().await?;
-            for id in claims().await?.into_iter().filter(|id| *id != leader) {
-                progress(format_args!("{id} still claims leadership; restarting it"));
-                cluster.kill(id).await?;
-                cluster.start(id).await?;
-            }
-            break;
+    // Check during the whole wait: a node that was just resumed or elected may respond too late for the first status.
+    let mut disputed_since = None;
+    let leader = poll_health(cluster, async |status| {
+        let claimants = claimants(status);
+        if claimants.len() > 1 && disputed_since.get_or_insert_with(Instant::now).elapsed() > STALE_LEADER_TIMEOUT {
+            restart_deposed(cluster, claimants).await?;
+            disputed_since = None;
         }
-        tokio::time::sleep(Duration::from_millis(300)).await;
-    }
-    let leader = until_healthy(cluster).await?;
+        Ok(())
+    })
+    .await?;
     tracing::info!("healthy again, {leader} leads");
     Ok(leader)
+}
+
+/// Restarts each of `claimants` that isn't the real leader.
+async fn restart_deposed(cluster: &Cluster, claimants: Vec<NodeId>) -> Result<()> {
+    let leader = cluster.leader().await?;
+    for id in claimants.into_iter().filter(|id| *id != leader) {
+        progress(format_args!("{id} still claims leadership; restarting it"));
+        cluster.kill(id).await?;
+        cluster.start(id).await?;
+    }
+    Ok(())
 }
 
 /// Runs `work` with a timeout.
