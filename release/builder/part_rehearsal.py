@@ -171,7 +171,7 @@ def _install_npm(part: Part, project: Path, env: dict[str, str]) -> None:
 
 
 def _install_crates(part: Part, folder: Path, env: dict[str, str]) -> None:
-    for crate in (folder / "crates").iterdir():
+    for crate in folder.glob("crates/*.crate"):
         with tarfile.open(crate) as archive:
             manifest = archive.extractfile(f"{crate.stem}/Cargo.toml")
             part.verdict(f"the URL of {crate.stem}", lacks(URL and f'repository = "{URL}"', str(manifest and manifest.read())))
