@@ -134,8 +134,8 @@ fn check_invalid_commands(dir: &TestDir, backup: &BackupDir, foreign: &str) {
     }
     let arguments = ["restore", &backup.path("good.snap"), "--keys", &backup.path("foreign.json")];
     dir.run(arguments).fails_with(&["foreign.json", "can't decrypt"]);
-    for (option, value, words) in [("--version", "2.6.2", "runs OpenBao 2.7.2"), ("--port-base", "19000", "port base")]
-    {
+    // This port base is below those that `up` chooses from, so it can't be the cluster's own.
+    for (option, value, words) in [("--version", "2.6.2", "runs OpenBao 2.7.2"), ("--port-base", "1234", "port base")] {
         dir.run(["restore", &backup.path("good.snap"), option, value]).fails_with(&[words]);
         assert_eq!(
             run_remote("https://127.0.0.1:1", "unused", None, &["restore", "good.snap", option, value]).status,
