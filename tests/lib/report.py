@@ -12,7 +12,11 @@ from children import CannotRun, run, used
 
 LIBTEST = re.compile(r"^test result: \w+\. (\d+) passed; (\d+) failed; (\d+) ignored", re.MULTILINE)
 FAILED_TEST = re.compile(r"^test (.+) \.\.\. FAILED", re.MULTILINE)
-PANIC = re.compile(r"^thread '(\S+)'.* panicked at .*\n(.*)", re.MULTILINE)
+# A panic's thread, location and message. The message ends at the backtrace or its hint, or at the runner's next heading.
+PANIC = re.compile(
+    r"^thread '(\S+)'.* panicked at (.*)\n((?:(?!note: run with|stack backtrace:|thread '|---- |failures:).*\n)*)", re.MULTILINE)
+# How many characters of a panic's start, and of its end, the summary quotes.
+PANIC_EXCERPT = 500
 # Maven's test runner: the line of a whole run, which unlike a class's says no time.
 SUREFIRE = re.compile(r"^\[\w+\] Tests run: (\d+), Failures: (\d+), Errors: (\d+), Skipped: (\d+)$", re.MULTILINE)
 SUREFIRE_FAILED = re.compile(r"^\[ERROR\] (.+) -- Time elapsed: .* <<< (?:FAILURE|ERROR)!$", re.MULTILINE)
@@ -41,9 +45,15 @@ def _sums(found, columns):
     return [sum(int(row[column]) for row in found) for column in range(columns)]
 
 
+def _excerpt(text: str) -> str:
+    """Returns the start and the end of `text` on one line. If a panic quotes a command's output, the error is at its end."""
+    line = " ".join(text.split())
+    return line if len(line) <= 2 * PANIC_EXCERPT else f"{line[:PANIC_EXCERPT]} … {line[-PANIC_EXCERPT:]}"
+
+
 def _libtest(text):
-    messages = dict(PANIC.findall(text))
-    names = [f"{name} ({messages[name][:400]})" if name in messages else name for name in FAILED_TEST.findall(text)]
+    messages = {thread: _excerpt(f"{location} {message}") for thread, location, message in PANIC.findall(text)}
+    names = [f"{name} ({messages[name]})" if name in messages else name for name in FAILED_TEST.findall(text)]
     return *_sums(LIBTEST.findall(text), 3), names
 
 

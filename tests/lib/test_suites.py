@@ -30,6 +30,34 @@ class TimeLimit(unittest.TestCase):
             self.assertEqual(run(["sh", "-c", script], timeout=3, quiet=True)[0], status, line)
 
 
+FAILED_RUST_TEST = """
+test restores ... FAILED
+
+failures:
+
+---- restores stdout ----
+
+thread 'restores' (7) panicked at tests/backup.rs:12:5:
+assertion `left == right` failed: first step
+{steps}
+error: the cause
+note: run with `RUST_BACKTRACE=1` environment variable to display a backtrace
+
+test result: FAILED. 0 passed; 1 failed; 0 ignored
+"""
+
+
+class Summary(unittest.TestCase):
+    def test_panic_is_quoted_with_its_location_and_last_line(self) -> None:
+        for steps in (0, 1000):
+            part = Part("cluster")
+            with mock.patch("report.run", return_value=(101, FAILED_RUST_TEST.format(steps="a step\n" * steps))):
+                part.libtest("backup", ["backup"])
+            (reason,) = part.reasons
+            self.assertRegex(reason, r"restores \(tests/backup.rs:12:5: assertion .* first step .*error: the cause\)$")
+            self.assertLess(len(reason), 1100)
+
+
 # Runs itself as a nested runner, which starts a server in a new session and prints its ID.
 RUNNER = """
 import signal, sys, time, children, orphans
