@@ -126,15 +126,23 @@ async fn keep_versions(cluster: &Cluster) -> Result<()> {
 /// # Errors
 /// Fails on timeout, or if `is_true` fails.
 pub async fn until(limit: Duration, what: &str, mut is_true: impl AsyncFnMut() -> Result<bool>) -> Result<()> {
-    let end = Instant::now() + limit;
-    while !is_true().await? {
-        if Instant::now() >= end {
-            let what = format!("timed out after {} s waiting until {what}", limit.as_secs());
-            return Err(Error::new(what, "try again, or reproduce it on a persistent cluster and see the node logs"));
+    let found = poll(limit, async || Ok(is_true().await?.then_some(()))).await?;
+    found.ok_or_else(|| {
+        let what = format!("timed out after {} s waiting until {what}", limit.as_secs());
+        Error::new(what, "try again, or reproduce it on a persistent cluster and see the node logs")
+    })
+}
+
+/// Calls `find` until it returns a value. Returns `None` if `limit` elapses first.
+async fn poll<T>(limit: Duration, mut find: impl AsyncFnMut() -> Result<Option<T>>) -> Result<Option<T>> {
+    let deadline = Instant::now() + limit;
+    loop {
+        let found = find().await?;
+        if found.is_some() || Instant::now() >= deadline {
+            return Ok(found);
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    Ok(())
 }
 
 /// Waits until every node is an unsealed voter and there is exactly one leader, then returns the leader. Failing
@@ -148,18 +156,17 @@ pub async fn until_healthy(cluster: &Cluster) -> Result<NodeId> {
 
 /// Like [`until_healthy`], and passes each status that isn't healthy to `on_unhealthy`.
 async fn poll_health(cluster: &Cluster, mut on_unhealthy: impl AsyncFnMut(&Status) -> Result<()>) -> Result<NodeId> {
-    let deadline = Instant::now() + HEALTH_TIMEOUT;
-    loop {
+    let mut problems = Vec::new();
+    let find_leader = async || {
         let status = cluster.status().await?;
-        if let Some(leader) = healthy_leader(&status) {
-            return Ok(leader);
+        let leader = healthy_leader(&status);
+        if leader.is_none() {
+            on_unhealthy(&status).await?;
         }
-        if Instant::now() >= deadline {
-            return Err(unhealthy(&status));
-        }
-        on_unhealthy(&status).await?;
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+        problems = status.problems;
+        Ok(leader)
+    };
+    poll(HEALTH_TIMEOUT, find_leader).await?.ok_or_else(|| unhealthy(&problems))
 }
 
 /// Returns the nodes that claim leadership. A leader that was deposed while paused may be among them.
@@ -175,9 +182,8 @@ fn healthy_leader(status: &Status) -> Option<NodeId> {
 }
 
 /// Returns the error for a cluster that didn't recover. It quotes the problems, because the folder is removed next.
-fn unhealthy(status: &Status) -> Error {
-    let what =
-        format!("the cluster is not healthy after {} s: {}", HEALTH_TIMEOUT.as_secs(), status.problems.join("; "));
+fn unhealthy(problems: &[String]) -> Error {
+    let what = format!("the cluster is not healthy after {} s: {}", HEALTH_TIMEOUT.as_secs(), problems.join("; "));
     Error::new(what, "reproduce it on a persistent cluster and see the node logs")
 }
 
