@@ -51,10 +51,14 @@ def extension(folder: str, options: list[str]) -> str:
 def postprocess(text: str) -> str:
     """Adds missing imports to pyo3's output, and removes methods that every object has."""
     text = re.sub(r'(: |-> )"([^"]+)"', r"\1\2", text)
-    text = re.sub(r"    def __(bool|eq|hash|ne|reduce_ex|repr)__.*\n", "", text)
+    text = re.sub(r"    def __(ne|reduce_ex|repr)__.*\n", "", text)
+    # Without `__eq__`, type checkers reject the comparison of a response with a body, which is always false.
+    response = r"^class ApiResponse\b.*\n(?: .*\n)*"
+    text = re.sub(response, lambda it: re.sub(r" +def __(eq|hash)__.*\n", "", it[0]), text, flags=re.M)
     # These arguments exist only to be rejected with a helpful message.
     text = re.sub(r"\*positional[^,]*, ", "", text)
-    coroutine = r"def (\w+\(.*\btimeout: .*\)|(?:__aenter__|__aexit__|refresh|write_pem)\(.*\)) -> Coroutine\[Any, Any, (.*)\]:"
+    without_timeout = "__aenter__|__aexit__|_read_for_change|refresh|write_pem"
+    coroutine = rf"def (\w+\(.*\btimeout: .*\)|(?:{without_timeout})\(.*\)) -> Coroutine\[Any, Any, (.*)\]:"
     text = re.sub(coroutine, r"async def \1 -> \2:", text)
     # In a class with a method named `list`, that name doesn't refer to the type.
     text = re.sub(r"-> (list\[(?:Secret |RotationStatus))", r"-> builtins.\1", text)

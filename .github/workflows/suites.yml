@@ -27,7 +27,7 @@ jobs:
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
-          # `released` builds an earlier commit, and `install` clones this repository.
+          # `released` reads the last release's commit, and `install` clones this repository.
           fetch-depth: 0
           persist-credentials: false
       - name: Free disk space

@@ -36,7 +36,7 @@ mod login;
 mod lookup;
 mod options;
 mod origin;
-#[cfg_attr(not(semver_checks), doc(hidden))]
+#[doc(hidden)]
 pub mod parse;
 mod proxy;
 #[doc(hidden)]
@@ -52,9 +52,6 @@ use serde_json::Value;
 pub use self::builder::{Builder, FromSettings, SettingsBuilder};
 pub use self::cache::CacheConfig;
 pub use self::consistency::Consistency;
-// An earlier name of `NonExhaustive`, kept because code written for a released version may use it.
-#[cfg_attr(not(semver_checks), doc(hidden))]
-pub use self::credential::NonExhaustive as Gate;
 pub use self::credential::{ComputedLogin, Credential, JwtSource, LoginRequest, SERVICE_ACCOUNT_TOKEN};
 pub use self::dpop_key::DpopKey;
 pub(crate) use self::draft::{DAY, invalid};
@@ -65,7 +62,6 @@ pub use self::file_name::{credential_file_name, quotable_path};
 pub use self::login::precedence_table;
 #[doc(hidden)]
 pub use self::lookup::VariableNames;
-pub use self::options::{MORE_OPTIONS, Options};
 pub use self::origin::{Origin, Scheme};
 pub use self::proxy::Proxy;
 use self::table::SETTINGS;

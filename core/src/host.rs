@@ -133,12 +133,6 @@ pub trait Host {
         let _ = (attempt, outcome);
     }
 
-    /// Returns `text` in lower case. baokit doesn't call it.
-    #[deprecated(note = "baokit uses `str::to_lowercase`; remove this method from your host")]
-    fn lower_case(&self, text: &str) -> String {
-        text.to_lowercase()
-    }
-
     /// Sleeps for `duration`.
     fn sleep(&self, duration: Duration) -> impl Future<Output = ()>;
 

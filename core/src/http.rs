@@ -476,6 +476,9 @@ pub enum FailureKind {
     /// The TLS handshake failed, and the runtime reports an untrusted certificate like a closed connection. Unlike
     /// [`Tls`](Self::Tls), this is retried until the deadline.
     TlsUnclear,
+    /// The transport has a setting that it can't apply on this platform. Nothing was sent.
+    #[doc(hidden)]
+    Misconfigured,
 }
 
 /// The failure of a request that got no response.

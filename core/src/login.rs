@@ -81,7 +81,7 @@ impl From<&Credential> for Login {
             Credential::None => Self::default(),
             Credential::AutoAuth => Self { method: Method::AutoAuth, ..Self::default() },
             Credential::Token(text) => token(value(text)),
-            Credential::TokenFile(path, _) => token(file(path)),
+            Credential::TokenFile(path) => token(file(path)),
             Credential::TokenFrom(function) => {
                 token(Source::Loaded(Loader::Function(function.clone(), TOKEN_FUNCTION_NAME)))
             }
@@ -107,7 +107,7 @@ impl From<&Credential> for Login {
                 login_at(mount, Method::Certificate { name: name.clone() }, Source::None)
             }
             Credential::Computed { mount, login } => login_at(mount, login.0.clone(), login.1.clone()),
-            Credential::Inline(inner, _) => Self { is_inline: true, ..Self::from(&**inner) },
+            Credential::Inline(inner) => Self { is_inline: true, ..Self::from(&**inner) },
             Credential::Elsewhere(inner, namespace) => {
                 Self { namespace: Some(namespace.clone()), ..Self::from(&**inner) }
             }

@@ -57,6 +57,8 @@ rules! {
     OnlyRejectedTokenIsEvicted = "only-rejected-token-is-evicted",
     /// A call that needs a token waits for the login in progress instead of starting another.
     LoginIsShared = "login-is-shared",
+    /// A renewal that is redirected, for example to a dead leader, leaves the token renewable.
+    RedirectedRenewalIsRetried = "redirected-renewal-is-retried",
     /// A change that may have been applied is reported as indeterminate, not as failed.
     UnknownOutcomeIsReported = "unknown-outcome-is-reported",
     /// A rotation records its intent before acting.

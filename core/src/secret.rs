@@ -19,14 +19,11 @@ use zeroize::Zeroize;
 
 pub(crate) use self::json::{JsonError, json_object, parse_json, to_body};
 pub use self::json::{from_json, to_json};
+pub(crate) use self::redacted::PLACEHOLDER;
 pub use self::redacted::Redacted;
-pub(crate) use self::redacted::contains_redacted_text;
 use crate::error::{Code, Error, Result};
 
 /// A JSON value that is redacted in `Debug` and wiped when it is dropped.
-///
-/// **`Serialize` writes the value itself**, because that is how it gets to OpenBao. In a struct that is also logged or
-/// sent elsewhere, use [`Redacted`].
 ///
 /// ```
 /// # use baokit_core as baokit;
@@ -36,7 +33,20 @@ use crate::error::{Code, Error, Result};
 /// assert_eq!(format!("{value:?}"), "SecretValue([redacted])");
 /// assert_eq!(value.expose(), "hunter2");
 /// ```
-#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+///
+/// It doesn't implement `Serialize`, so it can't reach a log or a response by accident. Serialise
+/// [`expose`](Self::expose) where you mean the real value, and use [`Redacted`] in a struct that is logged.
+///
+/// ```
+/// # let value = baokit_core::SecretValue::from("hunter2");
+/// let body = serde_json::json!({"password": value.expose()});
+/// ```
+///
+/// ```compile_fail,E0277
+/// # let value = baokit_core::SecretValue::from("hunter2");
+/// let body = serde_json::json!({"password": value});
+/// ```
+#[derive(Clone, Default, PartialEq, Deserialize)]
 #[serde(transparent)]
 pub struct SecretValue(Value);
 
@@ -199,7 +209,7 @@ pub(crate) fn check_parsed_exactly(value: &SecretValue) -> Result<()> {
 }
 
 /// Returns the JSON pointer of the first scalar that `matches` accepts.
-fn find_leaf(value: &Value, matches: fn(&Value) -> bool) -> Option<String> {
+pub(crate) fn find_leaf(value: &Value, matches: fn(&Value) -> bool) -> Option<String> {
     match value {
         Value::Array(items) => items
             .iter()
@@ -213,7 +223,7 @@ fn find_leaf(value: &Value, matches: fn(&Value) -> bool) -> Option<String> {
 }
 
 /// Prefixes the JSON pointer `rest` with the field `name`.
-fn prepend_to_pointer(name: &str, rest: &str) -> String {
+pub(crate) fn prepend_to_pointer(name: &str, rest: &str) -> String {
     format!("/{}{rest}", name.replace('~', "~0").replace('/', "~1"))
 }
 
@@ -539,7 +549,7 @@ mod tests {
 
     #[test]
     fn body_has_exact_serialised_length() {
-        let body = to_body(&SecretValue::from("x\"y".repeat(1000))).unwrap();
+        let body = to_body(&"x\"y".repeat(1000)).unwrap();
         assert_eq!(body.as_ref().len(), 4002);
     }
 

@@ -2,6 +2,7 @@
 // The arguments are the command that runs `secrets-api`. For development only: any user name and password are accepted.
 
 import { spawn } from "node:child_process";
+import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { fileURLToPath } from "node:url";
 import Provider from "oidc-provider";
@@ -65,6 +66,7 @@ const env = {
   BIND: api.host,
   SECRETS_PUBLIC_URL: api.origin,
   OIDC_ISSUER: issuer.origin,
+  TENANT_SALT: process.env.TENANT_SALT ?? randomBytes(32).toString("hex"),
   SECRETS_API_REQUIRE_AUTH: "true",
   SECRETS_ENFORCE_SCOPES: "true",
   SECRETS_POLICY: fileURLToPath(new URL("policy.yaml", import.meta.url)),

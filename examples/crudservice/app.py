@@ -15,8 +15,8 @@ from fastapi.middleware.trustedhost import TrustedHostMiddleware
 from fastapi.openapi.docs import get_swagger_ui_html
 from fastapi.responses import HTMLResponse
 
+from baokit import BaokitError
 from baokit.asgi import SecretsApi
-from baokit.testing import DevServer
 
 CALLS = """
   curl -X POST {url}/api/secrets/rotate -H 'Content-Type: application/json' \\
@@ -32,7 +32,7 @@ The second call reads the whole secret, since curl sends nothing after a #. This
 def make_app() -> FastAPI:
     if by := os.environ.get("SECRETS_BY"):
         app = FastAPI()
-        import_module("routes").add_to(app, import_module(f"by_{by}"))
+        import_module("routes").add_to(app, import_module(f"by_{by}"), is_open=is_open())
     else:
         api = SecretsApi.from_env()
 
@@ -49,34 +49,36 @@ def make_app() -> FastAPI:
             return get_swagger_ui_html(openapi_url="/openapi.json", title="Secrets API")
 
         app.mount("/", api)
-    if not authenticates():
+    if is_open():
         # Prevent DNS rebinding: a web page could point its own domain at this address and send requests.
         app.add_middleware(TrustedHostMiddleware, allowed_hosts=["127.0.0.1", "localhost"])
     return app
 
 
-def authenticates() -> bool:
-    return os.environ.get("SECRETS_API_REQUIRE_AUTH", "").lower() in ("true", "1", "yes", "on")
+def is_open() -> bool:
+    """Returns `True` if the settings ask for a service that needs no token."""
+    return os.environ.get("SECRETS_API_REQUIRE_AUTH", "").strip("\"' \r\n").lower() in ("false", "0", "no", "off")
 
 
-def is_development() -> bool:
-    return os.environ.get("ENVIRONMENT", "dev") in ("dev", "test")
+def is_production() -> bool:
+    return os.environ.get("ENVIRONMENT", "") not in ("", "dev", "test")
 
 
 def serve() -> None:
     logging.basicConfig()
-    logging.getLogger("baokit.audit").setLevel("INFO")
     host, _, port = os.environ.get("BIND", f"127.0.0.1:{os.environ.get('PORT', '8000')}").rpartition(":")
-    if host != "127.0.0.1" and not authenticates():
-        raise SystemExit(f"BIND={host}:{port} allows remote access: set SECRETS_API_REQUIRE_AUTH=true and OIDC_ISSUER")
-    app = make_app()
+    try:
+        app = make_app()
+    except BaokitError as error:
+        raise SystemExit(f"crudservice: {error}") from None
     config = uvicorn.Config(app, host=host.strip("[]"), port=int(port), proxy_headers=False, timeout_graceful_shutdown=10)
-    # Bind before printing the URL, because the OS chooses the port if it is 0.
+    # Listen before printing the URL, because the OS chooses the port if it is 0.
     with config.bind_socket() as listener:
         listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)  # asyncio does this only for its own sockets.
+        listener.listen(config.backlog)
         url = f"http://127.0.0.1:{listener.getsockname()[1]}"
-        # In production, an operator who pastes the first call would overwrite a real secret.
-        calls = CALLS.format(url=url) if is_development() else ""
+        # The calls send no token. In production, an operator who pastes the first one would overwrite a real secret.
+        calls = CALLS.format(url=url) if is_open() and not is_production() else ""
         print(f"crudservice: listening on {url}{calls}", flush=True)
         web = uvicorn.Server(config)
         with suppress(KeyboardInterrupt):
@@ -86,10 +88,4 @@ def serve() -> None:
 
 
 if __name__ == "__main__":
-    if os.environ.get("OPENBAO_URL") or not is_development():
-        serve()
-    else:
-        # The dev server keeps secrets in memory until the process exits.
-        with DevServer() as server:
-            os.environ.update(server.env)
-            serve()
+    serve()

@@ -16,10 +16,12 @@ class Rotation(BaseModel):
     value: Any
 
 
-def add_to(app: FastAPI, secrets: ModuleType) -> None:
-    for check in ("SECRETS_API_REQUIRE_AUTH", "SECRETS_ENFORCE_SCOPES", "ENABLE_AUTHORIZATION"):
-        if os.environ.get(check, "false").lower() not in ("false", "0", "no", "off"):
-            raise SystemExit(f"{check} is on, but these routes have no authentication: unset SECRETS_BY")
+def add_to(app: FastAPI, secrets: ModuleType, *, is_open: bool) -> None:
+    if not is_open:
+        raise SystemExit("these routes have no authentication: unset SECRETS_BY, or set SECRETS_API_REQUIRE_AUTH=false")
+    for check in ("SECRETS_ENFORCE_SCOPES", "SECRETS_POLICY", "ENABLE_AUTHORIZATION", "PDP_URL"):
+        if os.environ.get(check, "").lower() not in ("", "false", "0", "no", "off"):
+            raise SystemExit(f"{check} is set, but these routes don't check callers: unset it, or unset SECRETS_BY")
 
     @app.post("/api/secrets/rotate")
     async def rotate(rotation: Rotation) -> dict[str, Any]:

@@ -6,7 +6,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>org.baokit.examples</groupId>
   <artifactId>desktop</artifactId>
-  <version>0.10.0</version>
+  <version>0.11.0</version>
 
   <properties>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
@@ -25,12 +25,13 @@
     <dependency>
       <groupId>org.baokit</groupId>
       <artifactId>baokit</artifactId>
-      <version>0.10.0</version>
+      <version>0.11.0</version>
     </dependency>
     <dependency>
       <groupId>org.jetbrains.kotlinx</groupId>
       <artifactId>kotlinx-coroutines-swing</artifactId>
-      <version>1.10.2</version>
+      <!-- The version of the coroutines that baokit brings. -->
+      <version>1.8.1</version>
     </dependency>
     <dependency>
       <groupId>com.nimbusds</groupId>

@@ -35,6 +35,6 @@ def set_password(user: str, password: str | None) -> None:
 
 if __name__ == "__main__":
     with Client.from_env(allowed_mounts=["secret"]) as client:
-        rotation = client.rotation(if_older_than=timedelta(days=30), must_exist=True)
+        rotation = client.rotation(if_older_than=timedelta(days=30))
         done = client.rotate_applied("openbao+kv2://secret/app/db", rotation, AlternatingUsers())
         print("not due" if done.old_version == done.new_version else "rotated")

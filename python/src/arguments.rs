@@ -12,7 +12,7 @@ use pyo3::types::{PyBool, PyBytes, PyDict, PyInt, PyString};
 use pyo3::{PyTypeInfo, type_hint_identifier, type_hint_subscript, type_hint_union};
 use serde::de::DeserializeOwned;
 
-use crate::durations::{seconds, timedelta, whole_seconds};
+use crate::durations::{period, seconds, timedelta, whole_seconds};
 use crate::errors::{with_cause, with_code, wrong_type, wrong_value};
 use crate::results::IntoPython;
 use crate::rotation::Rotation;
@@ -309,6 +309,9 @@ macro_rules! hint {
     (seconds $inner:ty) => {
         type_hint_union!(type_hint_identifier!("builtins", "float"), TIMEDELTA)
     };
+    (period $inner:ty) => {
+        TIMEDELTA
+    };
     (whole_seconds $inner:ty) => {
         type_hint_union!(INT, TIMEDELTA)
     };
@@ -410,7 +413,7 @@ arguments! {
     Cas(u64) = unsigned("cas", InvalidVersion);
     Increment(u64) = whole_seconds("increment", InvalidValue);
     MustExist(bool) = flag("must_exist", InvalidValue);
-    IfOlderThan(Duration) = seconds("if_older_than", InvalidValue);
+    IfOlderThan(Duration) = period("if_older_than", InvalidValue);
     Length(u64) = unsigned("length", InvalidValue);
     Alphabet(String) = text("alphabet", InvalidValue);
     OperationId(String) = text("operation_id", InvalidValue);

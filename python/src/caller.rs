@@ -45,9 +45,7 @@ fn read_claims(caller: &mut Caller, state: &Bound<'_, PyAny>, settings: &Setting
     let py = state.py();
     let subject_claims = settings.pdp.as_ref().map(|pdp| pdp.subject_claims.as_slice()).unwrap_or_default();
     let collect = COLLECT.import(py, "baokit._claims", "collect")?;
-    let (claims, fallback_scopes): (Bound<'_, PyAny>, Bound<'_, PyAny>) =
-        collect.call1((state, &settings.scope_claims, subject_claims))?.extract()?;
-    caller.scopes.extend(strings("scope", &fallback_scopes, CODE)?);
+    let claims = collect.call1((state, &settings.scope_claims, subject_claims))?;
     if let Some(claims) = secret_value("request.state", &claims, CODE)?.expose().as_object() {
         caller.read_claims(settings, claims).map_err(|error| raise(py, &error))?;
     }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use baokit::service::policy::MemoryStore;
+use baokit_core::uri::Provider;
 use pyo3::prelude::*;
 
 use crate::client::AsyncClient;
@@ -34,6 +35,25 @@ impl Checks {
         client.0.checks.clone()
     }
 
+    /// Names a tenant, with the same namespace for every provider, and enables no check.
+    #[staticmethod]
+    fn of_tenant(tenant_id: &str, namespace: Option<&str>) -> Self {
+        let lookup = |name: &str| match name {
+            "TENANT_ID" => Some(tenant_id.to_owned()),
+            _ => namespace.filter(|_| name.ends_with("_NAMESPACE")).map(str::to_owned),
+        };
+        Self { checks: Arc::new(baokit::service::settings::Checks::from_lookup(lookup)), is_environ: false }
+    }
+
+    /// Keeps only the namespace of `client`'s provider. If there is none, another provider's still names the tenant.
+    fn for_client(&self, client: &AsyncClient) -> Self {
+        let only = |provider| (*self.checks).clone().for_provider(provider);
+        let own = only(client.0.any().settings().provider());
+        // YAML has no namespaces.
+        let has_namespace = own.tenant_changed_in(&only(Provider::Yaml)).is_some();
+        if has_namespace { Self { checks: Arc::new(own), is_environ: self.is_environ } } else { self.clone() }
+    }
+
     /// Returns the variable of a check that `other` doesn't enable.
     fn missing_in(&self, other: &Self) -> Option<&'static str> {
         self.checks.missing_in(&other.checks)
@@ -45,7 +65,7 @@ impl Checks {
     }
 
     /// Returns the variable of an explicit tenant or namespace that `other` doesn't have.
-    fn tenant_changed_in(&self, other: &Self) -> Option<&'static str> {
+    fn tenant_changed_in(&self, other: &Self) -> Option<&str> {
         self.checks.tenant_changed_in(&other.checks)
     }
 }

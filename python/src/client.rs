@@ -190,8 +190,11 @@ macro_rules! client {
                 self.run(py, timeout, |client| async move { client.write_with(uri.0, value.0, options).await })
             }
 
-            /// Replaces a value. Fails with CAS_CONFLICT if another writer changed the secret concurrently. With
-            /// must_exist, a missing key is an error, which suggests the closest existing key.
+            /// Replaces a value. Fails with CAS_CONFLICT if another writer changed the secret concurrently.
+            ///
+            /// The key or secret must exist, and keep its shape: INVALID_VALUE refuses None, a string that would become
+            /// empty or another type, and a secret that lacks one of its keys. must_exist=False checks neither. Nor
+            /// does a Secrets API, so must_exist=True fails there with NOT_SUPPORTED.
             #[pyo3(signature = (uri, value, *, must_exist = None, timeout = None))]
             fn rotate(
                 &self,
@@ -204,15 +207,18 @@ macro_rules! client {
                 self.run(py, timeout, |client| async move {
                     match must_exist {
                         Some(MustExist(true)) => client.rotate_existing(uri.0, value.0).await,
-                        _ => client.rotate(uri.0, value.0).await,
+                        Some(MustExist(false)) => client.rotate_or_create(uri.0, value.0).await,
+                        None => client.rotate(uri.0, value.0).await,
                     }
                 })
             }
 
             /// Prepares a rotation for rotate_with. Any process can resume it by passing its operation_id and the same
             /// arguments as before. If value is omitted, the new value has length random characters (default: 32) from
-            /// alphabet (default: letters and digits). With if_older_than, it runs only if the last rotation is at least that
-            /// old; otherwise the result has old_version == new_version.
+            /// alphabet (default: letters and digits). With if_older_than, a timedelta, it runs only if the last rotation
+            /// is at least that old; otherwise the result has old_version == new_version.
+            ///
+            /// As for rotate, the key or secret must exist and keep its shape, unless must_exist is False.
             #[allow(clippy::too_many_arguments, reason = "they are keyword arguments in Python")]
             #[pyo3(signature = (
                 value = None, *, length = None, alphabet = None, must_exist = None, operation_id = None, if_older_than = None
@@ -236,6 +242,7 @@ macro_rules! client {
 
             /// Runs a rotation, by default generating 32 random letters and digits. Progress is recorded in the
             /// secret's custom_metadata, so an interrupted and resumed rotation still creates only one version.
+            /// It refuses to generate a value that was last rotated with steps: use rotate_applied for that.
             #[pyo3(signature = (uri, rotation = None, *, timeout = None))]
             fn rotate_with(
                 &self,
@@ -613,6 +620,12 @@ client! {
 client! {
     /// An asyncio client for one OpenBao cluster. Each call accepts a timeout in seconds that overrides the client's.
     AsyncClient, AsyncKv2, AsyncSys, AsyncWatch, AsyncKept, AsyncTransit, Coroutine;
+
+    /// Reads the current state, for a write with cas: never from the cache or a standby. For baokit.crudservice.
+    #[pyo3(name = "_read_for_change")]
+    fn read_for_change(&self, py: Python<'_>, uri: Uri) -> PyResult<Coroutine<Secret>> {
+        self.run(py, None, |client| async move { client.read_with(uri.0, ReadOptions::new().for_change()).await })
+    }
 
     fn __aenter__(this: Py<Self>, py: Python<'_>) -> PyResult<Coroutine<Py<Self>>> {
         Coroutine::run(py, this, |this| ready(Ok(this)))

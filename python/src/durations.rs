@@ -33,6 +33,12 @@ pub fn seconds(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<Du
     Duration::try_from_secs_f64(seconds).map_err(|_| wrong())
 }
 
+/// Converts a `timedelta`. Rejects a number, because `30` for a period of days would mean seconds.
+pub fn period(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<Duration> {
+    let seconds = timedelta(value)?.ok_or_else(|| wrong_type(label, "a datetime.timedelta", value, code))?;
+    Duration::try_from_secs_f64(seconds).map_err(|_| wrong_value(value.py(), label, "it must not be negative", code))
+}
+
 /// Converts an int or a `timedelta`. Fractions of a second are rounded up, because 0 often means "no expiry".
 pub fn whole_seconds(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<u64> {
     match timedelta(value)? {

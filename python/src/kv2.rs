@@ -156,12 +156,6 @@ macro_rules! kv2 {
                 $of::run(py, self.at(py, timeout)?, |kv2| async move { kv2.destroy_secret(&path.0).await })
             }
 
-            /// The earlier name of destroy_secret. It deletes the whole secret, not one key.
-            #[pyo3(signature = (path, *, timeout = None))]
-            fn delete_key(&self, py: Python<'_>, path: Path, timeout: Option<Timeout>) -> PyResult<$of<()>> {
-                $of::run(py, self.at(py, timeout)?, |kv2| async move { kv2.destroy_secret(&path.0).await })
-            }
-
             /// Lists the names in a folder, or at the top of the mount.
             #[pyo3(signature = (folder = None, *, timeout = None))]
             fn list(&self, py: Python<'_>, folder: Option<Folder>, timeout: Option<Timeout>) -> PyResult<$of<Names>> {

@@ -205,8 +205,7 @@ impl ProcessState {
     fn new(py: Python<'_>, settings: Settings) -> PyResult<Self> {
         // Only if needed, because it starts the background threads.
         let _runtime = settings.keeps_token_alive().then(|| runtime(py).map(Handle::enter)).transpose()?;
-        // Python has no `Redacted` field, so the string `[redacted]` may be meant. Core still warns about it.
-        let client = logged(py, baokit::Client::new(settings.clone()))?.without_placeholder_rejection();
+        let client = logged(py, baokit::Client::new(settings.clone()))?;
         Ok(Self { process: std::process::id(), client, settings: Some(settings) })
     }
 }

@@ -59,5 +59,5 @@ pub fn rotation(
         }
         rotation = rotation.generate(generator);
     }
-    Ok(Rotation(if matches!(must_exist, Some(MustExist(true))) { rotation.must_exist() } else { rotation }))
+    Ok(Rotation(if matches!(must_exist, Some(MustExist(false))) { rotation.or_create() } else { rotation }))
 }

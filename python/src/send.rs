@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use baokit::Request;
 use baokit_core::http::Response;
-use pyo3::exceptions::PyTypeError;
+use pyo3::exceptions::{PyRuntimeWarning, PyTypeError};
 use pyo3::prelude::*;
-use pyo3::types::PyBytes;
+use pyo3::types::{PyByteArray, PyBytes, PyDict, PyFloat, PyInt, PyList, PyString};
 
 use crate::arguments::{Body, Checked, Content, Headers, Namespace, Query, Token};
 use crate::errors::raise;
-use crate::values::{NoKey, compare_with_warning, from_json, unpicklable};
+use crate::values::{NoKey, SecretValue, from_json, unpicklable};
 
 /// Applies the optional arguments of `send` to `request`.
 pub fn with_options(
@@ -82,8 +82,15 @@ impl ApiResponse {
         Err(PyTypeError::new_err("a response can't be indexed: use response.expose()[key]"))
     }
 
-    fn __eq__(this: &Bound<'_, Self>, other: &Bound<'_, PyAny>) -> PyResult<Py<PyAny>> {
-        compare_with_warning(this.as_any(), other)
+    // Unlike a secret, a response has no single value: it has a status, headers, and a body in two forms.
+    fn __eq__(&self, other: &Bound<'_, PyAny>) -> PyResult<Py<PyAny>> {
+        let py = other.py();
+        if could_be_body(other) {
+            let message = c"comparing a response doesn't compare its body, so == is always False and != always True: \
+                compare the result of expose()";
+            PyErr::warn(py, &py.get_type::<PyRuntimeWarning>(), message, 1)?;
+        }
+        Ok(py.NotImplemented())
     }
 
     fn __hash__(this: &Bound<'_, Self>) -> usize {
@@ -97,4 +104,16 @@ impl ApiResponse {
     fn __reduce_ex__(&self, _protocol: &Bound<'_, PyAny>) -> PyResult<()> {
         Err(unpicklable("response"))
     }
+}
+
+/// Returns `true` for the types that a caller could expect to equal a response's body.
+fn could_be_body(value: &Bound<'_, PyAny>) -> bool {
+    value.is_instance_of::<PyString>()
+        || value.is_instance_of::<PyBytes>()
+        || value.is_instance_of::<PyByteArray>()
+        || value.is_instance_of::<PyInt>()
+        || value.is_instance_of::<PyFloat>()
+        || value.is_instance_of::<PyDict>()
+        || value.is_instance_of::<PyList>()
+        || value.is_instance_of::<SecretValue>()
 }

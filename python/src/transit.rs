@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use baokit::Result;
+use pyo3::IntoPyObjectExt;
 use pyo3::inspect::PyStaticExpr;
 use pyo3::prelude::*;
-use pyo3::types::PyBytes;
+use pyo3::types::{PyByteArray, PyBytes};
 
 use crate::arguments::{
     AssociatedData, Bits, Ciphertext, Ciphertexts, Context, Contexts, HashAlgorithm, Hmac, Input, Inputs, PlainBytes,
@@ -14,7 +15,7 @@ use crate::arguments::{
 use crate::process::ProcessClient;
 use crate::results::{Blocking, Coroutine, IntoPython};
 use crate::run::ObjectResult;
-use crate::values::{compare_with_warning, unpicklable};
+use crate::values::{bytes_equal, unpicklable};
 
 /// The arguments of `Client.transit`.
 pub struct Key {
@@ -312,6 +313,8 @@ transit!(Transit, Blocking);
 transit!(AsyncTransit, Coroutine);
 
 /// Decrypted bytes. Only expose() returns them; printing shows [redacted].
+///
+/// `if`, `==` and `!=` give the result for the bytes, which are compared in constant time.
 #[pyclass(module = "baokit", frozen)]
 pub struct Plaintext(pub baokit::Plaintext);
 
@@ -322,12 +325,26 @@ impl Plaintext {
         PyBytes::new(py, self.0.expose())
     }
 
-    fn __eq__(this: &Bound<'_, Self>, other: &Bound<'_, PyAny>) -> PyResult<Py<PyAny>> {
-        compare_with_warning(this.as_any(), other)
+    fn __eq__(&self, other: &Bound<'_, PyAny>) -> PyResult<Py<PyAny>> {
+        let py = other.py();
+        let is_equal = if let Ok(plaintext) = other.cast::<Self>() {
+            bytes_equal(self.0.expose(), plaintext.get().0.expose())
+        } else if let Ok(bytes) = other.cast::<PyBytes>() {
+            bytes_equal(self.0.expose(), bytes.as_bytes())
+        } else if let Ok(bytes) = other.cast::<PyByteArray>() {
+            bytes_equal(self.0.expose(), &bytes.to_vec())
+        } else {
+            return Ok(py.NotImplemented());
+        };
+        is_equal.into_py_any(py)
     }
 
-    fn __hash__(this: &Bound<'_, Self>) -> usize {
-        this.as_ptr().addr()
+    fn __bool__(&self) -> bool {
+        !self.0.expose().is_empty()
+    }
+
+    fn __hash__(&self, py: Python<'_>) -> PyResult<isize> {
+        self.expose(py).hash()
     }
 
     fn __repr__(&self) -> String {

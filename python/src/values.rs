@@ -1,24 +1,27 @@
 //! `SecretValue` and `Secret`, and the conversion of their JSON between Python and Rust.
 
+mod equality;
 mod from_json;
 mod to_json;
 
 use std::collections::BTreeMap;
 
 use baokit_core::TestPlaceholder;
-use pyo3::exceptions::{PyRuntimeWarning, PyTypeError};
+use pyo3::exceptions::PyTypeError;
 use pyo3::inspect::PyStaticExpr;
 use pyo3::prelude::*;
 use pyo3::type_hint_identifier;
-use pyo3::types::{PyByteArray, PyBytes, PyDict, PyFloat, PyInt, PyList, PyString};
 use serde_json::Value;
 
+pub use self::equality::bytes_equal;
 pub use self::from_json::from_json;
 pub use self::to_json::{merge_patch, secret_value};
 use crate::errors::raise;
 use crate::run::ObjectResult;
 
 /// A secret JSON value. Only expose() and expose_str() return it; printing shows [redacted].
+///
+/// `if`, `==` and `!=` give the result for the value. Strings are compared in constant time.
 #[pyclass(module = "baokit", frozen, subclass, mapping)]
 pub struct SecretValue {
     value: baokit::SecretValue,
@@ -62,30 +65,28 @@ impl SecretValue {
         Err(PyTypeError::new_err(advice))
     }
 
-    // Warn, because secrets compare by identity, so `assert secret != "old"` would always pass.
-    fn __eq__(this: &Bound<'_, Self>, other: &Bound<'_, PyAny>) -> PyResult<Py<PyAny>> {
-        compare_with_warning(this.as_any(), other)
+    fn __eq__(&self, other: &Bound<'_, PyAny>) -> PyResult<bool> {
+        equality::equals(self.value.expose(), other)
     }
 
-    // Warn, because `if client.read("…#debug"):` would otherwise silently ignore a stored `false`.
-    fn __bool__(&self, py: Python<'_>) -> PyResult<bool> {
-        let looks_false = match self.value.expose() {
-            Value::Null => true,
-            Value::Bool(flag) => !flag,
-            Value::String(text) => text.is_empty(),
-            Value::Number(number) => number.as_f64() == Some(0.0),
-            Value::Array(_) | Value::Object(_) => false,
-        };
-        if looks_false {
-            let message = c"a secret is always true, whatever its value: test the result of expose()";
-            PyErr::warn(py, &py.get_type::<PyRuntimeWarning>(), message, 1)?;
+    fn __bool__(&self) -> bool {
+        match self.value.expose() {
+            Value::Null => false,
+            Value::Bool(flag) => *flag,
+            Value::String(text) => !text.is_empty(),
+            Value::Number(number) => number.as_f64() != Some(0.0),
+            Value::Array(items) => !items.is_empty(),
+            Value::Object(map) => !map.is_empty(),
         }
-        Ok(true)
     }
 
-    // Python removes the default hash from a class that defines __eq__.
-    fn __hash__(this: &Bound<'_, Self>) -> usize {
-        this.as_ptr().addr()
+    fn __hash__(&self, py: Python<'_>) -> PyResult<isize> {
+        match self.value.expose() {
+            // A list or dict has no hash to agree with, but a secret is immutable, and frozen dataclasses hold one.
+            Value::Array(items) => Ok(items.len().cast_signed()),
+            Value::Object(map) => Ok(map.len().cast_signed()),
+            scalar => from_json(py, scalar)?.hash(),
+        }
     }
 
     // Secrets are immutable, so a copy can be the same object. This keeps dataclasses that hold one copyable.
@@ -100,29 +101,6 @@ impl SecretValue {
     fn __reduce_ex__(&self, _protocol: &Bound<'_, PyAny>) -> PyResult<()> {
         Err(unpicklable("secret"))
     }
-}
-
-/// Implements `__eq__` by identity, and warns if the caller probably meant to compare the secret's value.
-pub fn compare_with_warning(this: &Bound<'_, PyAny>, other: &Bound<'_, PyAny>) -> PyResult<Py<PyAny>> {
-    let py = this.py();
-    if !this.is(other) && is_comparable_content(other) {
-        let message = c"comparing a secret doesn't compare its value, so == is always False and != always True: \
-            compare the result of expose()";
-        PyErr::warn(py, &py.get_type::<PyRuntimeWarning>(), message, 1)?;
-    }
-    Ok(py.NotImplemented())
-}
-
-/// Returns `true` for the types that a caller could expect to equal a secret's value.
-fn is_comparable_content(value: &Bound<'_, PyAny>) -> bool {
-    value.is_instance_of::<PyString>()
-        || value.is_instance_of::<PyBytes>()
-        || value.is_instance_of::<PyByteArray>()
-        || value.is_instance_of::<PyInt>()
-        || value.is_instance_of::<PyFloat>()
-        || value.is_instance_of::<PyDict>()
-        || value.is_instance_of::<PyList>()
-        || value.is_instance_of::<SecretValue>()
 }
 
 /// The key of a `__getitem__` that only raises a helpful error. Type checkers reject every key.

@@ -19,6 +19,8 @@ from baokit.testing import DevServer
 ROOT = Path(__file__).resolve().parents[2]
 # A client queries this if a response is slow, as any can be on a busy machine.
 LIVENESS = "/v1/sys/leader"
+# Lets the Secrets API and the classes serve callers without a check.
+OPEN = {"SECRETS_API_REQUIRE_AUTH": "false"}
 
 
 class Module(pytest.Module):

@@ -6,7 +6,6 @@ import asyncio
 import os
 import subprocess
 import sys
-import warnings
 from datetime import timedelta
 from pathlib import Path
 from typing import get_args
@@ -103,22 +102,6 @@ def test_indexing_error_suggests_expose(client: Client) -> None:
             hidden["token"]
         with pytest.raises(TypeError, match="not iterable"):
             iter(hidden)
-
-
-def test_comparing_secret_with_value_warns(client: Client) -> None:
-    client.write(URI, {"token": "canary"})
-    secret = client.read(f"{URI}#token")
-    for other in ("canary", b"canary", {"token": "canary"}, 1, client.read(f"{URI}#token")):
-        for compare in (lambda a, b: a == b, lambda a, b: b == a, lambda a, b: not a != b):
-            with pytest.warns(RuntimeWarning, match=r"expose\(\)") as caught:
-                assert compare(secret, other) is False
-            assert caught[0].filename == __file__
-            assert "canary" not in str(caught[0].message)
-    with warnings.catch_warnings():
-        warnings.simplefilter("error")
-        assert secret == secret
-        assert secret not in (None, object())
-        assert {secret: 1}[secret] == 1
 
 
 def test_comparing_response_with_body_warns(client: Client) -> None:

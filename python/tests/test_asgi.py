@@ -16,7 +16,7 @@ from unittest import mock
 
 import fastapi
 import pytest
-from conftest import ROOT, free_port, serving
+from conftest import OPEN, ROOT, free_port, serving
 from prerequisites import require_packages
 
 import baokit
@@ -50,7 +50,7 @@ async def call(api: SecretsApi, method: str, target: str, *parts: bytes, **scope
 
 @pytest.fixture
 def api(baokit_server: DevServer) -> SecretsApi:
-    return SecretsApi.from_env(baokit_server.env)
+    return SecretsApi.from_env(baokit_server.env | OPEN)
 
 
 def test_chunked_and_prefixed_requests_succeed_and_invalid_ones_fail(api: SecretsApi) -> None:
@@ -118,7 +118,7 @@ def test_api_can_be_mounted_in_fastapi(baokit_server: DevServer) -> None:
     def own() -> str:
         return "own"
 
-    app.mount("/", SecretsApi.from_env(baokit_server.env))
+    app.mount("/", SecretsApi.from_env(baokit_server.env | OPEN))
     with TestClient(app) as client:
         assert client.get("/own").json() == "own"
         done = client.post("/api/secrets/rotate", json={"uri": URI, "value": "one"})
@@ -174,6 +174,7 @@ def test_service_settings_are_validated_and_applied(baokit_server: DevServer) ->
     with pytest.raises(baokit.BaokitError, match="AUDIT_REQUIRED"):
         SecretsApi.from_env({**baokit_server.env, "AUDIT_REQUIRED": "true"})
     env = {**baokit_server.env, "SECRETS_API_REQUIRE_AUTH": "true", "OIDC_ISSUER": "http://127.0.0.1:1"}
+    env["TENANT_SALT"] = "0123456789abcdef"
     status, headers, error = asyncio.run(call(SecretsApi.from_env(env), "GET", f"/api/secrets/value?uri={URI}"))
     assert (status, error["code"], headers[b"www-authenticate"][:6]) == (401, "TOKEN_MISSING", b"Bearer")
 
@@ -197,7 +198,7 @@ def port(baokit_server: DevServer) -> Iterator[int]:
     require_packages("uvicorn")
     port: int = free_port()
     program = f"import uvicorn; from baokit.asgi import SecretsApi; uvicorn.run(SecretsApi.from_env(), port={port})"
-    with serving(port, [sys.executable, "-c", program], **baokit_server.env):
+    with serving(port, [sys.executable, "-c", program], **baokit_server.env, **OPEN):
         yield port
 
 
@@ -218,7 +219,7 @@ def test_uvicorn_streams_events_until_client_disconnects(port: int) -> None:
 def test_misspelled_variable_and_ineffective_rule_are_logged(caplog: pytest.LogCaptureFixture) -> None:
     rules = [{"client": "*", "prefix": "openbao+kv2://secret/", "purposes": ["execute"]}]
     with DevServer() as server:
-        SecretsApi.from_env({**server.env, "ENVIRONMENT": "dev", "SECRET_AUDIENCE": "api", "SECRETS_POLICY": json.dumps(rules)})
+        SecretsApi.from_env({**server.env, **OPEN, "SECRET_AUDIENCE": "api", "SECRETS_POLICY": json.dumps(rules)})
     assert "SECRET_AUDIENCE is not a setting and is ignored: did you mean SECRETS_AUDIENCE?" in caplog.text
     assert "SECRETS_POLICY: rule 1: client contains *" in caplog.text
 
@@ -264,16 +265,18 @@ def test_guides_application_audits_and_stops_under_uvicorn(
     require_packages("uvicorn")
     guide = (ROOT / "docs" / "guide" / "crudservice.md").read_text()
     (source,) = [block for block in re.findall(r"```python\n(.*?)```", guide, re.DOTALL) if ".add_to(app)" in block]
-    (tmp_path / "app.py").write_text(source if has_handler else re.sub(r".*addHandler.*", "", source))
+    setup = "import logging; logging.basicConfig(format='handled %(message)s')\n"
+    (tmp_path / "app.py").write_text(setup + source if has_handler else source)
     port = free_port()
     command = [sys.executable, "-m", "uvicorn", "app:app", f"--app-dir={tmp_path}", f"--port={port}"]
     events, other = (http.client.HTTPConnection("127.0.0.1", port, timeout=20) for _ in range(2))
+    command.append("--timeout-graceful-shutdown=1")
     # The stream stays open while `serving` waits for the exit.
-    with closing(events), closing(other), serving(port, [*command, "--timeout-graceful-shutdown=1"], **baokit_server.env):
+    with closing(events), closing(other), serving(port, command, **baokit_server.env, **OPEN):
         events.request("GET", "/api/secrets/events")
         stream = events.getresponse()
         other.request("POST", "/api/secrets", json.dumps({"uri": URI, "value": "one"}), {"Content-Type": "application/json"})
         assert (stream.status, other.getresponse().status) == (200, 200)
     log = capfd.readouterr().err
-    assert (log.count("SECRET_WRITTEN"), log.count("no handler receives")) == ((1, 0) if has_handler else (0, 1))
+    assert [line.startswith("handled ") for line in log.splitlines() if "SECRET_WRITTEN" in line] == [has_handler]
     assert "Application shutdown complete" in log

@@ -4,11 +4,15 @@ from __future__ import annotations
 
 import asyncio
 import copy
+import dataclasses
 import logging
 import pickle
 import socket
+import subprocess
+import sys
 import threading
 import time
+import typing
 
 import pytest
 from conftest import Silent, app_role
@@ -40,6 +44,26 @@ def test_write_result_is_picklable_and_list_result_is_iterable(client: Client) -
     found = client.list("openbao+kv2://secret/app/")
     assert (len(found), list(found)) == (1, ["api"])
     assert not client.list("openbao+kv2://secret/nothing/")
+
+
+def test_change_keeps_created_in_comparisons_and_copies(client: Client) -> None:
+    change = client.write(f"{URI}#password", "one")
+    assert change == baokit.Change(0, 1, "secret") != baokit.Change(0, 1)
+    replaced = dataclasses.replace(change, new_version=2)
+    assert dataclasses.asdict(replaced) == {"old_version": 0, "new_version": 2, "created": "secret"}
+    with pytest.raises(dataclasses.FrozenInstanceError):
+        change.created = None
+
+
+@pytest.mark.parametrize("name", ["Change", "KeptValue", "Stats"])
+def test_annotations_of_result_resolve(name: str) -> None:
+    result = getattr(baokit, name)
+    assert list(typing.get_type_hints(result)) == [field.name for field in dataclasses.fields(result)]
+
+
+def test_import_does_not_load_the_dataclasses() -> None:
+    check = "import sys, baokit; sys.exit('baokit._dataclasses' in sys.modules)"
+    subprocess.run([sys.executable, "-c", check], timeout=60, check=True)
 
 
 def test_response_body_is_redacted_unless_exposed(client: Client) -> None:

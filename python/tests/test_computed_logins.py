@@ -140,7 +140,7 @@ def test_function_runs_once_per_login(env: dict[str, str], name: str) -> None:
 
 
 def test_secrets_api_logs_in_with_function(env: dict[str, str]) -> None:
-    api = SecretsApi.from_env(env, login=Issuer().login_async)
+    api = SecretsApi.from_env(env | {"SECRETS_API_REQUIRE_AUTH": "false"}, login=Issuer().login_async)
     status, _, body = asyncio.run(call_api(api, "GET", f"/api/secrets/value?{urlencode({'uri': URI})}"))
     assert (status, body.get("value")) == (200, "value"), body
 

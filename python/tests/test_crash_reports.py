@@ -89,7 +89,7 @@ class World:
 
 @pytest.fixture
 def world(baokit_server: DevServer, silent: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[World]:  # noqa: ANN401
-    for name, value in (baokit_server.env | {"APP_PASSWORD": MARKER}).items():
+    for name, value in (baokit_server.env | {"APP_PASSWORD": MARKER, "SECRETS_API_REQUIRE_AUTH": "false"}).items():
         monkeypatch.setenv(name, value)
     crudservice.set_shared_client(None)
     with Client.from_env(baokit_server.env, allowed_mounts=["secret", "openbao+database:database"]) as client:

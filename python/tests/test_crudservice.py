@@ -65,6 +65,65 @@ def test_credentials_are_read_and_rotated(name: str, monkeypatch: pytest.MonkeyP
     asyncio.run(main())
 
 
+@pytest.mark.parametrize(("key", "value"), [("#token", None), ("#token", {"token": None}), ("", {"hosts": [None]})])
+def test_rotation_to_none_is_refused(name: str, key: str, value: object) -> None:
+    async def main() -> None:
+        uri, rotation = f"openbao+kv2://{name}", RotationController()
+        await rotation.rotate_kvv2(f"{uri}#token", "one")
+        with pytest.raises(VaultOperationError, match="call the client's write") as caught:
+            await rotation.rotate_kvv2(uri + key, value)
+        assert (caught.value.code, caught.value.http_status) == ("INVALID_VALUE", 400)
+        assert await VaultService().get_credentials(uri) == {"token": "one"}
+        await crudservice.shared_client().write(f"{uri}#token", None)
+        assert await VaultService().get_credentials(uri) == {"token": None}
+
+    asyncio.run(main())
+
+
+def test_rotation_and_update_may_change_the_shape(name: str) -> None:
+    async def main() -> None:
+        vault, rotation = OpenBaoVaultStrategy(), RotationController()
+        await vault.create_credentials(name, {"user": "app", "token": "one", "port": "1"})
+        await vault.update_credentials(name, {"token": "", "port": 1})
+        assert await vault.get_credentials(name) == {"token": "", "port": 1}
+        await rotation.rotate_kvv2(f"openbao+kv2://{name}", {"token": 2})
+        assert await vault.get_credentials(name) == {"token": 2}
+
+    asyncio.run(main())
+
+
+def test_update_ignores_the_cache_and_creates_nothing(name: str) -> None:
+    async def main() -> None:
+        uri, vault = f"openbao+kv2://{name}", OpenBaoVaultStrategy(baokit.AsyncClient.from_env(cache_ttl=600))
+        other = crudservice.shared_client()
+        await other.write(uri, {"token": "one"})
+        await vault.get_credentials(name)
+        await other.write(uri, {"token": "two"})
+        assert await vault.update_credentials(name, {"token": "three"}) == {"old_version": 2, "new_version": 3}
+        with pytest.raises(VaultSecretNotFoundError, match="FRAGMENT_NOT_FOUND"):
+            await vault.update_credentials(f"{name}#tokn", {"tokn": "four"})
+        await vault.get_credentials(name)
+        await other.delete(uri)
+        with pytest.raises(VaultSecretNotFoundError, match="SECRET_DELETED"):
+            await vault.update_credentials(name, {"token": "four"})
+        assert await vault.get_latest_version(name) == 3
+
+    asyncio.run(main())
+
+
+def test_formatted_secret_is_refused(name: str) -> None:
+    async def main() -> None:
+        uri, vault = f"openbao+kv2://{name}", OpenBaoVaultStrategy()
+        await vault.create_credentials(name, {"token": "one"})
+        data = {"token": f"Bearer {await crudservice.shared_client().read(uri)}"}
+        for call in (vault.create_credentials, vault.update_credentials, RotationController().rotate_kvv2):
+            with pytest.raises(VaultOperationError, match="INVALID_VALUE"):
+                await call(uri, data)
+        assert await vault.get_latest_version(name) == 1
+
+    asyncio.run(main())
+
+
 def test_strategy_creates_updates_wraps_and_deletes_secret(name: str) -> None:
     async def main() -> None:
         vault, folder = OpenBaoVaultStrategy(), name.removesuffix("/api")
@@ -312,6 +371,7 @@ def test_callers_are_authorized_before_secret_access(
 ) -> None:
     monkeypatch.setenv("SECRETS_API_REQUIRE_AUTH", "true")
     monkeypatch.setenv("OIDC_ISSUER", "https://issuer.example")
+    monkeypatch.setenv("TENANT_SALT", "0123456789abcdef")
     monkeypatch.setenv("SECRETS_ENFORCE_SCOPES", "true")
     caplog.set_level(logging.INFO, "baokit.audit")
     uri, service, rotation = f"openbao+kv2://{name}#token", VaultService(), RotationController()
@@ -352,8 +412,10 @@ def test_policy_service_returns_pdp_decisions(pdp_requests: list[dict[str, Any]]
         assert pdp_requests[0]["context"]["client_id"] == "cli"
         with pytest.raises(VaultAuthenticationError, match="SECRET_AUTHZ_FAILED"):
             await policy.authorize_use(other, "rotate", alice)
-        batch = await policy.authorize_batch([api, other], "execute", alice)
-        assert {uri: decision["permit"] for uri, decision in batch.items()} == {api: True, other: False}
+        grants, failures = await policy.authorize_batch([api, other], "execute", alice)
+        assert grants == {api: decision}
+        assert {uri: it["permit"] for uri, it in failures.items()} == {other: False}
+        assert await policy.authorize_batch([], "execute", alice) == ({}, {})
         with pytest.raises(VaultOperationError, match="TENANT_MOUNT_MISMATCH"):
             await policy.authorize_batch([api, "openbao+kv2://other/app"], "execute", alice)
         with pytest.raises(ValueError, match="read_metadata"):

@@ -45,10 +45,17 @@ def test_transit_round_trip_is_redacted(root: Client) -> None:
     assert rewrapped.startswith("vault:v2:")
     plaintext = key.decrypt(rewrapped)
     assert (plaintext.expose(), repr(plaintext)) == (DATA, "Plaintext([redacted])")
-    with pytest.warns(RuntimeWarning, match="expose"):
-        assert plaintext != DATA
     with pytest.raises(TypeError, match="can't be pickled"):
         pickle.dumps(plaintext, 0)
+
+
+def test_plaintext_compares_as_its_bytes(root: Client) -> None:
+    key = root.transit(AES)
+    plaintext, same, empty = (key.decrypt(key.encrypt(data)) for data in (DATA, DATA, b""))
+    others = (DATA, bytearray(DATA), same, DATA[:-1], DATA[::-1], empty, None)
+    assert [plaintext == other for other in others] == [True] * 3 + [False] * 4
+    assert [other != plaintext for other in others] == [False] * 3 + [True] * 4
+    assert (hash(plaintext), bool(plaintext), bool(empty)) == (hash(DATA), True, False)
 
 
 def test_transit_options_reach_the_server(root: Client) -> None:

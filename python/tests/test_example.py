@@ -14,7 +14,7 @@ from typing import Any
 from urllib.parse import urlencode, urljoin
 
 import pytest
-from conftest import ROOT, free_port, serving
+from conftest import OPEN, ROOT, free_port, serving
 from prerequisites import require_packages
 
 from baokit.asgi import SecretsApi
@@ -42,7 +42,7 @@ def send(request: pytest.FixtureRequest, baokit_server: DevServer) -> Iterator[S
             return error.code, json.load(error)
 
     app = ROOT / "examples" / "crudservice" / "app.py"
-    with serving(port, [sys.executable, app], **baokit_server.env, SECRETS_BY=request.param, PORT=str(port)):
+    with serving(port, [sys.executable, app], **baokit_server.env, **OPEN, SECRETS_BY=request.param, PORT=str(port)):
         yield send
 
 
@@ -79,9 +79,28 @@ def test_readme_environment_is_valid(baokit_server: DevServer) -> None:
         assert client.get("/api/secrets/value", params={"uri": "openbao+kv2://secret/app"}).json()["code"] == "TOKEN_MISSING"
 
 
-def test_public_bind_requires_authentication(baokit_server: DevServer) -> None:
+@pytest.mark.parametrize(
+    ("variables", "advice"),
+    [
+        ({}, "set OIDC_ISSUER"),
+        ({"SECRETS_BY": "baokit"}, "set SECRETS_API_REQUIRE_AUTH=false"),
+        ({"SECRETS_BY": "hvac", "OIDC_ISSUER": "http://127.0.0.1:1"}, "unset SECRETS_BY"),
+        (OPEN | {"SECRETS_BY": "hvac", "PDP_URL": "http://127.0.0.1:1"}, "PDP_URL is set"),
+        (OPEN | {"OPENBAO_URL": "", "VAULT_ADDR": "", "BAO_ADDR": ""}, "OPENBAO_URL"),
+    ],
+)
+def test_example_needs_authentication_and_a_server(baokit_server: DevServer, variables: dict[str, str], advice: str) -> None:
     app = ROOT / "examples" / "crudservice" / "app.py"
-    env = {**os.environ, **baokit_server.env, "BIND": "0.0.0.0:8000"}
+    env = {**os.environ, **baokit_server.env, "PORT": "0", **variables}
     ended = subprocess.run([sys.executable, app], env=env, capture_output=True, text=True, timeout=60)
     assert ended.returncode == 1
-    assert "set SECRETS_API_REQUIRE_AUTH=true" in ended.stderr
+    assert advice in ended.stderr
+
+
+def test_open_example_refuses_a_foreign_host(baokit_server: DevServer) -> None:
+    port, app = free_port(), ROOT / "examples" / "crudservice" / "app.py"
+    with serving(port, [sys.executable, app], **baokit_server.env, **OPEN, PORT=str(port)):
+        request = urllib.request.Request(f"http://127.0.0.1:{port}/healthz", headers={"Host": "other.example"})
+        with pytest.raises(urllib.error.HTTPError, match="400") as caught:
+            urllib.request.urlopen(request, timeout=10)
+        caught.value.close()

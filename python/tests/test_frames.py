@@ -20,6 +20,7 @@ from unittest import mock
 
 import fake_driver
 import pytest
+from conftest import OPEN
 
 from baokit import AsyncClient, BaokitError, Client, _frames, crudservice, resolve_references
 from baokit._pool_connector import Connector
@@ -141,6 +142,22 @@ def test_chain_may_be_longer_than_the_recursion_limit() -> None:
     assert variables(first, "_require_bool") == {}
 
 
+def test_stored_exception_is_cleared_in_linear_time(baokit_server: DevServer) -> None:
+    error, calls = ConnectionError(), 200
+    service = service_with(lambda _: throw(error), baokit_server)
+
+    async def main() -> None:
+        for _ in range(calls):
+            with pytest.raises(ConnectionError):
+                await service.get_credentials(URI)
+
+    with mock.patch.object(_frames, "_clear", wraps=_frames._clear) as clear:
+        asyncio.run(main())
+    assert clear.call_count < 10 * calls
+    frames = [frame for frame, _ in traceback.walk_tb(error.__traceback__) if frame.f_code.co_name == "get_credentials"]
+    assert [dict(frame.f_locals) for frame in frames] == [{}] * calls
+
+
 def test_login_clears_the_driver_but_not_the_exception_that_the_application_handles(baokit_server: DevServer) -> None:
     def handler(order: int = 7) -> None:
         raise LookupError
@@ -179,7 +196,7 @@ def test_functions_keep_their_signature_and_kind() -> None:
 
 def test_wrong_arguments_are_rejected_before_the_call_is_awaited(baokit_server: DevServer) -> None:
     with pytest.raises(TypeError, match="receive") as caught:
-        SecretsApi.from_env(baokit_server.env)({"headers": "canary"})
+        SecretsApi.from_env(baokit_server.env | OPEN)({"headers": "canary"})
     assert "canary" not in repr([frame.f_locals for frame, _ in traceback.walk_tb(caught.tb.tb_next)])
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import dataclasses
 import inspect
 import os
 import pickle
@@ -84,7 +85,7 @@ def test_async_changes_survive_cancellation_and_end_on_close(env: dict[str, str]
             with pytest.raises(asyncio.TimeoutError):
                 await asyncio.wait_for(anext(changes), 1.1)
             assert (await kept.refresh()).generation == 2
-            assert (await anext(changes))[1:] == (2, "rejected")
+            assert tuple(await anext(changes))[1:] == (2, "rejected")
             waiting = asyncio.ensure_future(anext(changes, "ended"))
             await kept.close()
             assert await asyncio.wait_for(waiting, 30) == "ended"
@@ -141,12 +142,13 @@ def test_handle_and_value_are_redacted(env: dict[str, str]) -> None:
                 pickle.dumps(it, 0)
 
 
-def test_expiry_is_an_attribute_outside_the_tuple(env: dict[str, str]) -> None:
+def test_kept_value_unpacks_without_its_expiry_but_compares_with_it(env: dict[str, str]) -> None:
     with Client.from_env(env) as client, client.keep(URI) as kept:
         value, generation, reason = current = kept.current()
         assert current.expires_at == pytest.approx(time.time() + 3600, abs=300)
-        assert current._replace(generation=2).expires_at == current.expires_at
-        assert (KeptValue(value, generation, reason).expires_at, KeptValue._make(current).expires_at) == (None, None)
+        assert current == KeptValue(value, generation, reason, current.expires_at)
+        assert current != KeptValue(value, generation, reason)
+        assert dataclasses.replace(current, generation=2).expires_at == current.expires_at
         client.write("openbao+kv2://secret/app", {})
         assert client.keep("openbao+kv2://secret/app").current().expires_at is None
 
@@ -231,6 +233,6 @@ os._exit(0)
 def test_secrets_api_that_serves_leases_keeps_its_token_alive(env: dict[str, str], baokit_server: DevServer) -> None:
     from baokit.asgi import SecretsApi
 
-    api = SecretsApi.from_env(env)
+    api = SecretsApi.from_env(env | {"SECRETS_API_REQUIRE_AUTH": "false"})
     wait_until(lambda: count(baokit_server, "auth/token/lookup-self"))
     del api

@@ -11,10 +11,13 @@ from pathlib import Path
 
 import pytest
 
-from baokit.__main__ import main
 from baokit.testing import DevServer
 
 URI = "openbao+kv2://team/kv/app/api?version=3#token"
+
+
+def main(arguments: list[str]) -> int:
+    return subprocess.run([sys.executable, "-m", "baokit", *arguments], timeout=60, check=False).returncode
 
 
 def test_quickstart_succeeds_without_configured_server() -> None:
@@ -24,49 +27,49 @@ def test_quickstart_succeeds_without_configured_server() -> None:
 
 
 def test_quickstart_uses_configured_server(
-    baokit_server: DevServer, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    baokit_server: DevServer, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setenv("OPENBAO_URL", baokit_server.url)
     assert main(["quickstart"]) == 1
-    assert "OPENBAO_TOKEN" in capsys.readouterr().err
+    assert "OPENBAO_TOKEN" in capfd.readouterr().err
     monkeypatch.setenv("OPENBAO_TOKEN", baokit_server.root_token)
     assert main(["quickstart"]) == 0
-    assert baokit_server.url in capsys.readouterr().out
+    assert baokit_server.url in capfd.readouterr().out
     assert baokit_server.requests
 
 
 def test_resolve_sends_no_request(
-    baokit_server: DevServer, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    baokit_server: DevServer, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
 ) -> None:
     settings = {"URL": baokit_server.url, "TOKEN": "canary", "HTTP_PROXY": "http://user:canary@proxy.example:3128"}
     for name, value in settings.items():
         monkeypatch.setenv(f"OPENBAO_{name}", value)
     monkeypatch.setenv("TENANT_ALLOWED_MOUNTS", "secret,team/kv")
     assert main(["resolve", URI]) == 0
-    output = capsys.readouterr().out
+    output = capfd.readouterr().out
     words = output.split()
     assert {"openbao+kv2://team/kv/app/api#token?version=3", "team/kv", "app/api", "team/kv/data/app/api"} <= set(words)
     assert "canary" not in output
     assert main(["resolve", "openbao+kv2://other/app"]) == 1
-    assert "TENANT_MOUNT_MISMATCH" in capsys.readouterr().err
+    assert "TENANT_MOUNT_MISMATCH" in capfd.readouterr().err
     assert main(["resolve", "openbao+kv2://secret"]) == 1
     assert baokit_server.requests == []
 
 
 def test_doctor_reports_findings_for_server_and_env_file(
-    baokit_server: DevServer, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], tmp_path: Path
+    baokit_server: DevServer, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:
     settings = tmp_path / "app.env"
     settings.write_text("OPENBAO_URL=https://openbao.internal:8200\r\nOPENBAO_TOKEN=canary\r\nVAULT_VERIFY_SSL=no\r\n")
     assert main(["doctor"]) == 2
-    assert "OPENBAO_URL" in capsys.readouterr().err
+    assert "OPENBAO_URL" in capfd.readouterr().err
     assert main(["doctor", "--env-file", str(settings)]) == 1
-    output = capsys.readouterr().out
+    output = capfd.readouterr().out
     assert "TLS_NOT_VERIFIED" in output
     assert "canary" not in output
     monkeypatch.setenv("OPENBAO_TOKEN", baokit_server.root_token)
     assert main(["doctor", "--json", "--url", baokit_server.url, "--snapshots", str(tmp_path)]) in (1, 2)
-    report = json.loads(capsys.readouterr().out)
+    report = json.loads(capfd.readouterr().out)
     assert {"PLAIN_HTTP", "SNAPSHOT_NONE"} <= {finding["code"] for finding in report["findings"]}
     assert main(["doctor", "--env-file", str(tmp_path / "missing")]) == 2
 
@@ -106,15 +109,15 @@ def test_child_of_run_has_default_signal_actions(baokit: list[str], mode: list[s
     assert done.returncode in (-number, 128 + number)
 
 
-def test_main_returns_status_of_run(baokit_server: DevServer, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_run_exits_with_status_of_child(baokit_server: DevServer, monkeypatch: pytest.MonkeyPatch) -> None:
     for name, value in baokit_server.env.items():
         monkeypatch.setenv(name, value)
     assert main(["run", "--", "sh", "-c", "exit 7"]) == 7
 
 
-def test_warnings_have_format_of_binary(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+def test_warnings_have_format_of_binary(monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]) -> None:
     for name, value in {"OPENBAO_URL": "https://127.0.0.1:1", "OPENBAO_TOKEN": "canary", "BAO_SKIP_VERIFY": "true"}.items():
         monkeypatch.setenv(name, value)
     monkeypatch.setenv("TENANT_ALLOWED_MOUNTS", "team/kv")
     assert main(["resolve", URI]) == 0
-    assert capsys.readouterr().err.count("baokit: warning: ") == 1
+    assert capfd.readouterr().err.count("baokit: warning: ") == 1

@@ -205,3 +205,11 @@ def test_patch_omits_a_computed_none_of_a_dataclass_in_a_model(client: Client, d
     client.write(URI, {"db": {"user": "old", "dsn": "kept"}})
     client.patch(URI, RootModel[dict[str, Login]]({"db": Login()}))
     assert client.read(URI).expose() == {"db": {"dsn": "kept"}}
+
+
+def test_set_of_secrets_is_not_sent_as_asterisks(client: Client) -> None:
+    class Keys(BaseModel):
+        keys: set[SecretStr]
+
+    with pytest.raises(TypeError, match="set"):
+        client.request("POST", "secret/data/app", {"data": Keys(keys={SecretStr("one")})})

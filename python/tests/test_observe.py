@@ -20,7 +20,7 @@ import pytest
 import trio
 from conftest import Silent
 
-from baokit import AsyncClient, BaokitError, Client, Outcome, Span
+from baokit import AsyncClient, BaokitError, Client, Outcome, Span, Stats
 from baokit.testing import DevServer
 
 URI = "openbao+kv2://secret/app#token"
@@ -66,7 +66,7 @@ def test_observer_receives_operations_and_attempts(client: Client) -> None:
 @pytest.mark.parametrize("cls", [Client, AsyncClient])
 def test_stats_need_no_observer(cls: type[Client], baokit_server: DevServer) -> None:
     client = cls.from_env(baokit_server.env)
-    assert client.stats() == ([], 0, 0, 0, None, {})
+    assert client.stats() == Stats([], 0, 0, 0, None, {}, fallback_reads=0, stale_cache_hits=0)
     result = client.lookup_self()
     if cls is AsyncClient:
         asyncio.run(result)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import base64
+import dataclasses
 import json
 import pickle
 import threading
@@ -248,8 +249,9 @@ def test_fallback_reads_and_stale_hits_are_counted(sdk: Sdk) -> None:
     client.read(URI)
     assert counts() == [1, 1]
     stats = client.stats()
-    assert len(stats) == 6 and repr(stats).endswith("fallback_reads=1, stale_cache_hits=1)")
-    assert repr(pickle.loads(pickle.dumps(stats))) == repr(stats._replace(attempts=stats.attempts)) == repr(stats)
+    assert (stats.fallback_reads, stats.stale_cache_hits) == (1, 1)
+    assert pickle.loads(pickle.dumps(stats)) == dataclasses.replace(stats) == stats
+    assert dataclasses.replace(stats, fallback_reads=0) != stats
 
 
 def test_cancelled_call_is_no_error(sdk: Sdk, silent: Silent) -> None:

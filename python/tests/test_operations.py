@@ -39,8 +39,8 @@ def test_versions_are_deleted_undeleted_and_destroyed(calls: tuple[Any, Wait], p
     client, wait = calls
     uri = f"openbao+kv2://secret/{path}"
     wait(client.write(uri, {"user": "app", "token": "one"}))
-    assert wait(client.patch(uri, {"user": None, "token": "two"})) == (1, 2)
-    assert wait(client.patch(f"{uri}#limits", {"reads": 5})) == (2, 3)
+    assert tuple(wait(client.patch(uri, {"user": None, "token": "two"}))) == (1, 2)
+    assert tuple(wait(client.patch(f"{uri}#limits", {"reads": 5}))) == (2, 3)
     assert wait(client.read(uri, min_version=3)).expose() == {"token": "two", "limits": {"reads": 5}}
     assert code_of(wait, client.read, uri, min_version=4) == "STALE_READ"
     assert wait(client.read(uri, strong=True)).version == 3
@@ -96,7 +96,7 @@ def test_kv2_updates_data_versions_and_metadata_by_path(calls: tuple[Any, Wait],
     client, wait = calls
     kv2, folder = client.kv2("secret"), path.removesuffix("app")
     wait(kv2.write(path, {"user": "app", "token": {"old": "one"}}))
-    assert wait(kv2.patch(path, {"token": {"new": "two"}}, 1)) == (1, 2)
+    assert tuple(wait(kv2.patch(path, {"token": {"new": "two"}}, 1))) == (1, 2)
     assert code_of(wait, kv2.patch, path, {}, cas=1) == "CAS_CONFLICT"
     assert wait(kv2.subkeys(path, depth=1)).expose() == {"user": None, "token": None}
     assert wait(kv2.subkeys(path, version=1)).expose() == {"user": None, "token": {"old": None}}
@@ -193,8 +193,11 @@ def test_type_errors_name_argument(client: Client) -> None:
         assert hasattr(caught.value, "code")
 
 
-def test_placeholder_of_the_rust_client_is_ordinary_text(calls: tuple[Any, Wait], path: str) -> None:
+def test_redacted_text_is_refused(calls: tuple[Any, Wait], path: str) -> None:
     client, wait = calls
-    wait(client.write(f"openbao+kv2://secret/{path}", {"a": "[redacted]"}, timeout=5))
-    wait(client.kv2("secret").patch(path, {"b": "[redacted]"}))
-    assert wait(client.read(f"openbao+kv2://secret/{path}")).expose() == {"a": "[redacted]", "b": "[redacted]"}
+    uri = f"openbao+kv2://secret/{path}"
+    assert code_of(wait, client.write, uri, {"a": "[redacted]"}) == "INVALID_VALUE"
+    assert code_of(wait, client.read, uri) == "SECRET_NOT_FOUND"
+    wait(client.write(uri, {"a": "one"}))
+    assert code_of(wait, client.kv2("secret").patch, path, {"b": "[redacted]"}) == "INVALID_VALUE"
+    assert wait(client.read(uri)).expose() == {"a": "one"}

@@ -27,7 +27,8 @@ URI = "openbao+kv2://secret/shared#token"
 
 
 @pytest.fixture(autouse=True)
-def reset() -> Iterator[None]:
+def reset(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    monkeypatch.setenv("SECRETS_API_REQUIRE_AUTH", "false")
     yield
     crudservice.set_shared_client(None)
 
@@ -96,7 +97,7 @@ def test_api_with_other_settings_has_its_own_client(baokit_server: DevServer, mo
         store(baokit_server.url, "one")
         store(other.url, "two")
         use(baokit_server.env, monkeypatch)
-        first, own = SecretsApi.from_env(), [SecretsApi.from_env(other.env), SecretsApi.from_env(url=other.url)]
+        first, own = SecretsApi.from_env(), [SecretsApi.from_env({**os.environ, **other.env}), SecretsApi.from_env(url=other.url)]
         assert from_service() == "one"
         use(other.env, monkeypatch)
         assert [from_api(api) for api in (first, SecretsApi.from_env(), *own)] == ["one", "two", "two", "two"]
@@ -221,6 +222,7 @@ def test_strategies_with_their_own_client_need_no_variables(baokit_server: DevSe
 
 
 def test_callers_of_an_own_client_are_checked(baokit_server: DevServer, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("TENANT_SALT", "0123456789abcdef")
     use({"SECRETS_API_REQUIRE_AUTH": "true", "OIDC_ISSUER": baokit_server.url}, monkeypatch)
     service = VaultService(strategies={"openbao": OpenBaoVaultStrategy(AsyncClient.from_env(baokit_server.env))})
     with pytest.raises(crudservice.VaultAuthenticationError):
@@ -233,7 +235,7 @@ def test_new_client_does_not_forget_used_tokens(
     baokit_server: DevServer, monkeypatch: pytest.MonkeyPatch, *, has_variables: bool
 ) -> None:
     store(baokit_server.url, "one")
-    use({"ANTI_REPLAY_TTL_S": "60", **(baokit_server.env if has_variables else {})}, monkeypatch)
+    use({"ANTI_REPLAY_TTL_S": "60", "ENVIRONMENT": "test", **(baokit_server.env if has_variables else {})}, monkeypatch)
     context = SimpleNamespace(request=SimpleNamespace(state=SimpleNamespace(subject="app", token_jti="once")))
 
     async def read() -> object:

@@ -165,13 +165,14 @@ def test_expired_user_is_tried_during_an_outage_but_not_after_its_replacement(st
     assert len(fake.logins) == 3
 
 
-def test_value_without_a_password_is_a_value_error(client: Client) -> None:
+def test_value_without_a_password_is_a_wrong_type(client: Client) -> None:
     client.write("openbao+kv2://secret/db", {"username": "app"})
     engine = create_engine("sqlite://")
     with client.keep("openbao+kv2://secret/db") as kept:
         use_credential(engine, kept)
-        with pytest.raises(ValueError, match="username and password"):
+        with pytest.raises(BaokitError, match="username and password") as raised:
             engine.connect()
+    assert raised.value.code == "WRONG_TYPE"
 
 
 def test_closed_handle_fails_the_checkout(fake: Fake) -> None:

@@ -106,6 +106,34 @@ def test_placeholder_is_not_blamed_without_formatting_or_after_a_pass(rotate: Ro
     assert "placeholder" not in f"{unformatted.value} {passed.value}"
 
 
+@pytest.mark.parametrize(
+    ("uri", "value", "code"),
+    [
+        (f"{WHOLE}#passwd", None, "FRAGMENT_NOT_FOUND"),
+        (f"{WHOLE}-typo#password", None, "SECRET_NOT_FOUND"),
+        (URI, 40, "INVALID_VALUE"),
+        (URI, "app:SecretValue([redacted])", "INVALID_VALUE"),
+        (WHOLE, {"user": "app"}, "INVALID_VALUE"),
+    ],
+)
+def test_refused_rotation_runs_no_step(
+    client: Client, steps: mock.Mock, uri: str, value: dict[str, str] | str | int | None, code: str
+) -> None:
+    client.write(URI, "old")
+    before = client.metadata(WHOLE)
+    with pytest.raises(BaokitError, match=code):
+        client.rotate_applied(uri, client.rotation(value), steps)
+    assert (steps.method_calls, client.metadata(WHOLE), list(client.list("openbao+kv2://secret/"))) == ([], before, ["db"])
+
+
+def test_value_with_a_target_is_not_generated_without_steps(client: Client, steps: mock.Mock) -> None:
+    client.write(URI, "old")
+    client.rotate_applied(URI, client.rotation("new"), steps)
+    with pytest.raises(BaokitError, match=r"INVALID_VALUE.*steps"):
+        client.rotate_with(URI)
+    assert client.read(URI).expose() == "new"
+
+
 def test_missing_step_is_rejected(rotate: Rotate) -> None:
     with pytest.raises(TypeError, match="apply, test and undo"):
         rotate(mock.Mock(spec=["apply", "test"]))
@@ -120,10 +148,12 @@ def test_blocking_step_runs_on_the_calling_thread_and_may_use_the_client(client:
 
 
 def test_plain_steps_work_on_a_blocking_client_inside_an_event_loop(client: Client) -> None:
+    client.write(URI, "old")
+
     async def main() -> Rotated:
         return client.rotate_applied(URI, client.rotation(), mock.Mock())
 
-    assert asyncio.run(main()).new_version == 1
+    assert asyncio.run(main()).new_version == 2
 
 
 def test_cancelled_rotation_resumes_with_the_same_value(baokit_server: DevServer) -> None:
@@ -151,7 +181,7 @@ def test_cancelled_rotation_resumes_with_the_same_value(baokit_server: DevServer
 
 def test_scheduled_rotation_creates_one_version(client: Client, steps: mock.Mock) -> None:
     steps.create.side_effect = lambda _, generated: {"password": generated}
-    monthly = client.rotation(length=40, if_older_than=timedelta(days=30))
+    monthly = client.rotation(length=40, must_exist=False, if_older_than=timedelta(days=30))
     results = [client.rotate_applied(WHOLE, monthly, steps) for _ in range(2)]
     assert [(it.old_version, it.new_version) for it in results] == [(0, 1), (1, 1)]
     assert len(client.read(URI).expose()) == 40
@@ -159,8 +189,8 @@ def test_scheduled_rotation_creates_one_version(client: Client, steps: mock.Mock
     assert (status.uri, status.state, status.is_whole) == (WHOLE, "ok", True)
 
 
-@pytest.mark.parametrize("period", [-1, float("nan"), True, "30d", timedelta(days=-1)])
-def test_bad_period_is_rejected(client: Client, period: float) -> None:
+@pytest.mark.parametrize("period", [30, 30.0, -1, float("nan"), True, "30d", timedelta(days=-1)])
+def test_bad_period_is_rejected(client: Client, period: timedelta) -> None:
     with pytest.raises((TypeError, ValueError), match="if_older_than"):
         client.rotation(if_older_than=period)
 
@@ -171,9 +201,9 @@ def test_bad_period_is_rejected(client: Client, period: float) -> None:
 def test_bad_result_of_create_is_not_applied_and_releases_the_lease(client: Client, created: object, code: str) -> None:
     steps = mock.Mock(**{"create.side_effect": [created, {"password": "new"}]})
     with pytest.raises(BaokitError, match=code) as raised:
-        client.rotate_applied(WHOLE, client.rotation(), steps)
+        client.rotate_applied(WHOLE, client.rotation(must_exist=False), steps)
     assert "canary" not in f"{raised.value} {raised.value.__cause__}" and not steps.apply.called
-    assert client.rotate_applied(WHOLE, client.rotation(), steps).new_version == 1
+    assert client.rotate_applied(WHOLE, client.rotation(must_exist=False), steps).new_version == 1
 
 
 def test_expected_failure_in_recovery_is_not_the_cause_of_a_later_error(rotate: Rotate, client: Client) -> None:

@@ -10,7 +10,6 @@ from unittest import mock
 
 import pytest
 
-from baokit import BaokitError
 from baokit.crudservice import VaultService
 from baokit.testing import DevServer
 
@@ -26,12 +25,23 @@ class Table:
 
 
 @pytest.mark.parametrize("given", [None, {"db": Table("host")}])
-@pytest.mark.parametrize("value", [lambda: {"openbao": Table("acme")}, lambda: None, lambda: VaultService().strategies])
-def test_assignment_is_refused(given: dict[str, Table] | None, value: Callable[[], object]) -> None:
+@pytest.mark.parametrize("value", [{"openbao": Table("acme")}, None, VaultService(strategies={"db": Table("acme")}).strategies])
+def test_assignment_replaces_all_strategies(given: dict[str, Table] | None, value: dict[str, Table] | None) -> None:
     service = VaultService(strategies=given)
-    with pytest.raises(BaokitError, match=r"INVALID_SETTING.*pass strategies="):
-        service.strategies = value()
-    assert service.strategies == (given or {})
+    service.strategies["azure"] = Table("host")
+    service.strategies = value
+    assert service.strategies == (value or {})
+
+
+def test_patched_attribute_is_restored() -> None:
+    service = VaultService(strategies={"db": Table("host")})
+    service.strategies["azure"] = Table("host")
+    with mock.patch.object(service, "strategies", {}):
+        assert not service.strategies
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(service, "strategies", {})
+        assert not service.strategies
+    assert list(service.strategies) == ["db", "azure"]
 
 
 def test_own_view_can_be_assigned_and_reaches_no_copy() -> None:
@@ -43,20 +53,21 @@ def test_own_view_can_be_assigned_and_reaches_no_copy() -> None:
     assert service.strategies == {"db": Table("host")}
 
 
-def test_other_attributes_and_subclasses_can_be_assigned() -> None:
-    assigned = []
+def test_unrelated_attribute_of_a_subclass_is_refused() -> None:
+    class Own(VaultService):
+        strategies = ("fast", "safe")
 
-    class Mixin:
-        def __setattr__(self, name: str, value: object) -> None:
-            assigned.append(name)
-            super().__setattr__(name, value)
+    with pytest.raises(TypeError, match="rename it"):
+        asyncio.run(Own().get_credentials(ROW))
+    with pytest.raises(TypeError, match="rename it"):
+        Own().strategies = "mine"
+    assert VaultService.__setattr__ is object.__setattr__
 
-    class Own(VaultService, Mixin):
-        pass
 
-    plain, own = VaultService(), Own()
-    plain.label = own.strategies = "mine"
-    assert (plain.label, own.strategies, assigned[-1]) == ("mine", "mine", "strategies")
+@pytest.mark.parametrize("attribute", [{"client": object()}, {"env": "production"}], ids=["client", "env"])
+def test_unrelated_client_or_env_says_to_rename_it(attribute: dict[str, object]) -> None:
+    with pytest.raises(TypeError, match="rename it"):
+        asyncio.run(type("Own", (VaultService,), attribute)().get_credentials("openbao+kv2://secret/app"))
 
 
 @pytest.mark.parametrize("clone", [copy.copy, lambda it: it.copy()])

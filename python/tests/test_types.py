@@ -80,6 +80,9 @@ async def main() -> None:
             print(error.code.lower(), error.tries + 1, error.code == "SECRET_NOT_FOUND")
     client.close()
     await client.close()
+
+def is_current(client: Client) -> bool:
+    return client.read("x") == "right" and client.transit("x").decrypt("y") != b"wrong"
 '''
 WRONG = '''
 from baokit import Client
@@ -92,7 +95,7 @@ from baokit import BaokitError
 BaokitError().code == "SECRET_NOT_FUOND"
 Client("http://127.0.0.1:1")
 Client().read("x")["token"]
-Client().read("x") == "right"
+Client().send("GET", "x") == "right"
 Client().observe(print)
 '''
 

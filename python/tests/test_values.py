@@ -6,15 +6,14 @@ import asyncio
 import gc
 import subprocess
 import sys
-import warnings
 from collections import UserDict
 from dataclasses import dataclass
 from types import MappingProxyType, ModuleType
-from typing import TypedDict
+from typing import Any, TypedDict
 
 import pytest
 
-from baokit import AsyncClient, Client
+from baokit import AsyncClient, BaokitError, Client
 from baokit.testing import DevServer
 
 URI = "openbao+kv2://secret/app"
@@ -104,33 +103,43 @@ def test_value_that_contains_itself_does_not_overflow_a_small_stack() -> None:
     assert (result.returncode, result.stdout.split()) == (0, ["INVALID_VALUE"] * 2), result.stderr
 
 
-@pytest.mark.parametrize("value", [False, "", 0, 0.0, None, True, "false", 1, [], {}])
-def test_secret_is_true_and_warns_if_its_value_is_a_false_scalar(client: Client, value: object) -> None:
-    client.write(URI, {"debug": value})
-    secret = client.read(f"{URI}#debug")
-    with warnings.catch_warnings(record=True) as caught:
-        warnings.simplefilter("always")
-        assert secret
-    expected = [] if value or isinstance(value, list | dict) else [RuntimeWarning]
-    assert [warning.category for warning in caught] == expected
-
-
-def test_formatted_secret_is_written_with_one_warning(client: Client, caplog: pytest.LogCaptureFixture) -> None:
+def test_formatted_secret_is_refused(client: Client) -> None:
     client.write(f"{URI}#password", "canary")
     secret = client.read(f"{URI}#password")
-    for _ in range(2):
-        client.write(f"{URI}#url", f"postgres://app:{secret.expose_str()}@db")
-        client.write(f"{URI}#url", f"postgres://app:{secret}@db")
-    assert client.read(f"{URI}#url").expose() == f"postgres://app:{secret}@db"
-    assert [message.split(": ")[0] for message in caplog.messages] == ["REDACTED_TEXT_WRITTEN"]
-    assert "canary" not in caplog.text
-    client.write(f"{URI}#mask", "[redacted]")
+    client.write(f"{URI}#url", f"postgres://app:{secret.expose_str()}@db")
+    for call in (client.write, client.patch, client.rotate):
+        with pytest.raises(BaokitError, match=r"INVALID_VALUE.*redacted") as raised:
+            call(f"{URI}#url", f"postgres://app:{secret}@db")
+        assert "canary" not in str(raised.value)
+    assert client.read(f"{URI}#url").expose() == "postgres://app:canary@db"
 
 
-def test_length_as_the_value_of_a_rotation_warns(client: Client, caplog: pytest.LogCaptureFixture) -> None:
+def test_length_as_the_value_of_a_rotation_is_refused(client: Client) -> None:
     client.write(f"{URI}#token", "canary")
     client.rotate_with(f"{URI}#token", client.rotation(length=40))
-    assert caplog.messages == []
-    client.rotate_with(f"{URI}#token", client.rotation(40))
-    assert client.read(f"{URI}#token").expose() == 40
-    assert [message.split(": ")[0] for message in caplog.messages] == ["ROTATED_TO_UNLIKELY_VALUE"]
+    with pytest.raises(BaokitError, match="INVALID_VALUE"):
+        client.rotate_with(f"{URI}#token", client.rotation(40))
+    assert len(client.read(f"{URI}#token").expose_str()) == 40
+
+
+@pytest.mark.parametrize("options", [{}, {"must_exist": None}, {"must_exist": True}])
+@pytest.mark.parametrize(
+    ("uri", "value", "code"),
+    [
+        (f"{URI}#passwd", "new", "FRAGMENT_NOT_FOUND"),
+        (f"{URI}-typo#password", "new", "SECRET_NOT_FOUND"),
+        (f"{URI}#password", None, "INVALID_VALUE"),
+        (f"{URI}#password", "", "INVALID_VALUE"),
+        (f"{URI}#password", {"password": "new"}, "INVALID_VALUE"),
+        (URI, {"password": "new"}, "INVALID_VALUE"),
+    ],
+)
+def test_rotation_needs_must_exist_false_to_create_or_reshape(
+    client: Client, options: dict[str, Any], uri: str, value: dict[str, str] | str | None, code: str
+) -> None:
+    client.write(URI, {"user": "app", "password": "old"})
+    with pytest.raises(BaokitError, match=code):
+        client.rotate(uri, value, **options)
+    assert client.read(URI).version == 1
+    client.rotate(uri, value, must_exist=False)
+    assert client.read(uri).expose() == value

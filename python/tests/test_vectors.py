@@ -15,7 +15,10 @@ from vector_engines import MAX_THREADS, OPS, Engines
 import baokit
 
 # What a face may lack and this one has.
-HAS = {"prefix", "ref", "provider", "expose_text", "files", "verify_tls", "tenant_code", "connect_errors", "token_calls"}
+HAS = {
+    "prefix", "ref", "provider", "expose_text", "files", "verify_tls", "tenant_code", "connect_errors", "token_calls",
+    "verify_errors",
+}
 KEEP_QUIET = 120
 
 
@@ -127,6 +130,10 @@ def call(client, step):
             return client.kv2(step["mount"]).write(step["path"], step["value"], step["cas"])
         case "kv2_delete":
             return client.kv2(step["mount"]).delete(step["path"], step["versions"])
+        case "kv2_destroy_secret":
+            return client.kv2(step["mount"]).destroy_secret(step["path"])
+        case "move_all":
+            return client.move(step["uri"], step["to"], all_versions=True)
         case "kv2_versions":
             return client.kv2(step["mount"]).versions(step["path"])
         case "kv2_list":

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
+from datetime import timedelta
 from functools import partial
 from inspect import isawaitable
 from types import SimpleNamespace
@@ -68,7 +69,8 @@ class Engines:
             case "rotate_applied":
                 names = ["apply", "test", "undo", *(["create"] if step["created"] else [])]
                 steps = {name: partial(record, calls, step, name) for name in names}
-                rotation = client.rotation(step["value"], if_older_than=step["if_older_than"])
+                period = None if step["if_older_than"] is None else timedelta(seconds=step["if_older_than"])
+                rotation = client.rotation(step["value"], if_older_than=period)
                 return client.rotate_applied(uri, rotation, SimpleNamespace(**steps))
             case "lease":
                 return client.lease(uri)
@@ -107,7 +109,7 @@ def first_versions(changes: Iterable[Any]) -> Json:
 
 
 def fields(result: object) -> Json:
-    values = {name: getattr(result, name) for name in getattr(result, "_fields", ())}
+    values = {name: getattr(result, name) for name in getattr(result, "__match_args__", ())}
     return {name: it.expose() if isinstance(it, SecretValue) else it for name, it in values.items()}
 
 

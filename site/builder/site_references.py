@@ -28,8 +28,8 @@ ENTRY_POINTS = {
     "baokit/opentelemetry": "Traces and metrics for OpenTelemetry.",
     "baokit/init": "The client without its WebAssembly module, for applications that load the module themselves.",
 }
-# An alias of `baokit`, and two plain files.
-OTHER_EXPORTS = {"baokit/api", "baokit/baokit.wasm", "baokit/package.json"}
+# These are plain files.
+OTHER_EXPORTS = {"baokit/baokit.wasm", "baokit/package.json"}
 
 IMPLEMENTORS = re.compile(r'<script src="[./]*(trait\.impl/[^"]+)"')
 TYPEDOC_UNDESCRIBED = re.compile(r"\[warning\] (\S+) \(\w+\), defined in baokit/(\S+), does not have any documentation\n")

@@ -41,13 +41,14 @@ const NEEDS_CREATE: [&str; 4] =
     ["mount/data/path", "mount/metadata/path", "mount/data/path.baokit-stage", "auth/mount/role/name"];
 
 /// Operations that the other languages expose as an argument of another operation.
-const AS_ARGUMENT: [(&str, &str); 11] = [
+const AS_ARGUMENT: [(&str, &str); 12] = [
     ("keep_certificate", "`keep` with a common name"),
     ("read_with", "`read` with `min_version` or `strong`"),
     ("read_uri", "`read`"),
     ("write_with", "`write` with `cas`"),
     ("patch_with", "`patch` with `cas`"),
-    ("rotate_existing", "`rotate` with `must_exist`"),
+    ("rotate_existing", "`rotate` with `must_exist` true"),
+    ("rotate_or_create", "`rotate` with `must_exist` false"),
     ("delete_versions", "`delete` with versions"),
     ("delete_newest", "`delete` without versions"),
     ("copy_with", "`copy` with `all_versions`"),
@@ -62,8 +63,18 @@ const LACKING: [(&str, &str, &str); 2] = [
 ];
 
 /// Methods that only hosts, the Secrets API and ha-cluster call, and the one behind each language's resolver.
-const FOR_HOSTS: [&str; 6] =
-    ["call_engine", "check_copy", "check_login", "keep_token_alive", "leader_and_close", "read_references"];
+const FOR_HOSTS: [&str; 10] = [
+    "call_engine",
+    "check_copy",
+    "check_login",
+    "keep_token_alive",
+    "kv2_destroy_orphaned_stage",
+    "kv2_destroy_without_stage",
+    "kv2_write_document",
+    "leader_and_close",
+    "read_references",
+    "rotate_verbatim",
+];
 
 /// Client methods that send no request.
 const LOCAL_METHODS: &[&str] = &[
@@ -75,7 +86,6 @@ const LOCAL_METHODS: &[&str] = &[
     "closed",
     "constructor",
     "describe_settings",
-    "from_arguments",
     "from_env",
     "is_closed",
     "is_via_secrets_api",
@@ -206,9 +216,14 @@ impl Operation {
     fn name(&self) -> &str {
         match self.method.as_str() {
             "next_version" => "watch",
-            "kv2_delete_key" => "destroy_secret",
             name => name.strip_prefix("kv2_").unwrap_or(name),
         }
+    }
+
+    /// Returns the method that performs the operation in languages that have it [as an argument](AS_ARGUMENT).
+    fn name_elsewhere(&self) -> Option<&str> {
+        let (_, instead) = AS_ARGUMENT.iter().find(|(name, _)| *name == self.name())?;
+        instead.split('`').nth(1).map(|name| if name == "move" { "move_to" } else { name })
     }
 
     /// Returns the first sentence of the doc comment, up to any colon or semicolon.
@@ -342,7 +357,7 @@ impl Language {
     fn require_all(&self, operations: &[Operation]) {
         for operation in operations {
             let (name, class) = (operation.name(), class_of(operation.table));
-            let is_present = self.has(class, name) || AS_ARGUMENT.iter().any(|(other, _)| *other == name);
+            let is_present = self.has(class, name) || operation.name_elsewhere().is_some_and(|it| self.has(class, it));
             let reason = LACKING.iter().find(|(languages, what, _)| {
                 languages.contains(self.name) && what.split(' ').any(|it| it == name || it == class)
             });
@@ -355,21 +370,20 @@ impl Language {
         }
     }
 
-    /// Asserts that every method matches a core operation. Any other method would be missing from the page.
+    /// Asserts that every public method matches a core operation. Any other method would be missing from the page.
     fn require_rows(&self, operations: &[Operation]) {
         for (class, methods) in &self.classes {
             let is_known = |method: &str| {
                 // Kotlin's `read_detailed` is `read` with fewer native calls, and `send_with` is `send` with a record.
                 let method = match method {
                     "send_with" => "send",
-                    // The earlier name, which released code still calls.
-                    "delete_key" => "destroy_secret",
                     "transit_with" => "transit",
                     method => method.trim_end_matches("_detailed"),
                 };
-                method.starts_with("__")
+                let is_named = |it: &Operation| it.name() == method || it.name_elsewhere() == Some(method);
+                method.starts_with('_')
                     || LOCAL_METHODS.contains(&method)
-                    || operations.iter().any(|it| it.name() == method && class_of(it.table) == *class)
+                    || operations.iter().any(|it| is_named(it) && class_of(it.table) == *class)
             };
             let unknown: Vec<_> = methods.iter().filter(|method| !is_known(method)).collect();
             assert!(

@@ -32,7 +32,7 @@ def test_transit_round_trips(runtime: Runtime, openbao: str) -> None:
 
 def test_secrets_api_client_writes_and_reads(runtime: Runtime, openbao: str) -> None:
     uri = f"openbao+kv2://secret/{runtime.name}/api#key"
-    env = settings(openbao, BIND="127.0.0.1:0", ENVIRONMENT="dev", AUDIT_FILE=os.devnull)
+    env = settings(openbao, BIND="127.0.0.1:0", SECRETS_API_REQUIRE_AUTH="false", AUDIT_FILE=os.devnull)
     with servers.listening([os.environ["EDGE_SECRETS_API"]], env) as url:
         results = runtime.run({}, {"op": "write", "uri": uri, "value": "a"}, {"op": "read", "uri": uri}, secrets_api=url)
     assert results[-1].get("value") == "a", results

@@ -27,7 +27,8 @@ ROTATION = json.dumps({"uri": URI, "value": "rotated"}).encode()
 @contextmanager
 def example(env: Json) -> Iterator[tuple[str, Path]]:
     """Yields the example's address and its log."""
-    with server(json.loads(os.environ["EDGE_EXAMPLE"]), env={"PORT": "0", "ENVIRONMENT": "dev", **env}) as (child, log):
+    defaults = {"PORT": "0", "SECRETS_API_REQUIRE_AUTH": "false"}
+    with server(json.loads(os.environ["EDGE_EXAMPLE"]), env=defaults | env) as (child, log):
         yield servers.wait_for(r" on http://(\S+)\n", child, log, limit=300)[1], log
 
 

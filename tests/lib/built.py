@@ -25,8 +25,7 @@ CLIENT = [
 CLIENT_SCOPE = (*(word for name in CLIENT for word in ("-p", name)), "--features", "baokit/axum,baokit/ring", "--locked")
 KINDS = ["--lib", "--bins", "--tests"]  # The suite `docs` has the doc tests.
 LINTED = {"RUSTC_WORKSPACE_WRAPPER": "clippy-driver", **rust_version.clippy_settings()}
-# Writes down what is public in each library, as JSON.
-RUSTDOC, PUBLIC_ITEMS = ROOT / "tests" / "lib" / "rustdoc", ROOT / "target" / "public-items"
+RUSTDOC = ROOT / "tests" / "lib" / "rustdoc"
 LIMIT = 1800
 
 
@@ -77,9 +76,9 @@ def build(scope):
 
 
 def documentation(part):
-    """The documentation of the libraries is in order, and its examples work. Writes down what is public."""
+    """The documentation of the libraries is in order, and its examples work."""
     test = ["cargo", "test", "--doc", "--no-fail-fast", *WORKSPACE]
-    rustdoc = {"RUSTDOC": str(RUSTDOC), "PUBLIC_ITEMS": str(PUBLIC_ITEMS)}
+    rustdoc = {"RUSTDOC": str(RUSTDOC)}
     part.libtest("cargo test --doc", test, env={**LINTED, **rustdoc})
 
 

@@ -46,7 +46,7 @@ TWO_VARIABLES = [
 FIRST_EXAMPLES = "docs/guide/first-secret.md"
 # Warnings of a likely mistake: the command's own, which have no code, and the clients' about values and references.
 MISTAKE = re.compile(
-    r"^.*(?:baokit: warning: (?![A-Z_]+: )|REDACTED_TEXT_WRITTEN: |ROTATED_TO_\w+: |if it means a secret).*$", re.MULTILINE
+    r"^.*(?:baokit: warning: (?![A-Z_]+: )|ROTATED_TO_\w+: |if it means a secret).*$", re.MULTILINE
 )
 
 

@@ -199,5 +199,5 @@ def _servers(programs: Path) -> Iterator[tuple[str, str]]:
     """Yields the URLs of a dev server and of a Secrets API in front of it."""
     with listening([programs / "baokit-devserver"]) as openbao:
         settings = {"OPENBAO_URL": openbao, "OPENBAO_TOKEN": "root", "TENANT_ALLOWED_MOUNTS": "secret", "BIND": "127.0.0.1:0"}
-        with listening([programs / "secrets-api"], settings) as secrets_api:
+        with listening([programs / "secrets-api"], settings | {"SECRETS_API_REQUIRE_AUTH": "false"}) as secrets_api:
             yield openbao, secrets_api

@@ -1,13 +1,11 @@
-"""The suites that check the Secrets API with other software: identity providers, schemathesis and version 0.7."""
+"""The suites that check the Secrets API with other software: identity providers and schemathesis."""
 
 import os
-import shlex
 import sys
 
 import built
 import tools
 from children import ROOT, server
-from part_rotation import old_programs
 from ports import free_port
 from report import Part
 
@@ -30,12 +28,6 @@ def hydra(part: Part) -> None:
     built.test(part, "secrets-api".__eq__, "--ignored", "hydra", env={"HYDRA": str(tools.hydra())})
 
 
-def api_mixed(part: Part) -> None:
-    """a Secrets API of 0.7 refuses this client's `cas`; the old service is compiled first"""
-    env = {"SECRETS_API": shlex.quote(str(old_programs() / "secrets-api"))}
-    built.test(part, "secrets-api".__eq__, "--ignored", "old_service", env=env)
-
-
 def openapi(part: Part) -> None:
     """the Secrets API against its OpenAPI description, with valid and invalid requests from schemathesis"""
     packages = tools.python_packages(OPENAPI / "requirements.txt")
@@ -43,5 +35,7 @@ def openapi(part: Part) -> None:
     schemathesis = [sys.executable, "-m", "schemathesis.cli", "--config-file", OPENAPI / "schemathesis.toml", "run"]
     # Only the deterministic boundary cases of each field. Random fuzzing has no natural end.
     words = [f"http://{address}/openapi.json", "--wait-for-schema", "30", "--phases", "coverage"]
-    with server([binary], env={"BIND": address, "AUDIT_FILE": os.devnull}):
+    # In development, the description has the mounts, and the audit endpoint is served.
+    env = {"BIND": address, "AUDIT_FILE": os.devnull, "ENVIRONMENT": "dev", "SECRETS_API_REQUIRE_AUTH": "false"}
+    with server([built.program("baokit-devserver"), binary], env=env):
         part.check("schemathesis", [*schemathesis, *words], env={"PYTHONPATH": str(packages)}, cwd=binary.parent, timeout=300)

@@ -158,7 +158,8 @@ def _check_release(part: Part, name: str, target: str, folder: Path) -> Path:
 
 def _check_service(part: Part, module: Path, openbao: str) -> None:
     """Rotates and reads a secret through the release build of the Secrets API."""
-    env = {"OPENBAO_URL": openbao, "OPENBAO_TOKEN": "root", "TENANT_ALLOWED_MOUNTS": "secret", "ENVIRONMENT": "dev"}
+    env = {"OPENBAO_URL": openbao, "OPENBAO_TOKEN": "root", "TENANT_ALLOWED_MOUNTS": "secret"}
+    env["SECRETS_API_REQUIRE_AUTH"] = "false"
     command: list[str | Path] = ["node", ROOT / "examples" / "edge" / "start.js", module]
     if module.suffix == ".wasm":
         command = [tools.wasmtime(), "serve", "-Scli", "--addr=127.0.0.1:0", *(f"--env={name}" for name in env), module]

@@ -26,7 +26,7 @@ from report import Part
 GUIDE = ROOT / "docs" / "guide"
 CONNECT = GUIDE / "connect.md"
 # The pages outside the guide whose Python and JavaScript blocks run like the guide's.
-REFERENCE = [ROOT / "docs" / f"{name}.md" for name in ("failures", "proxies", "reads", "writes")]
+REFERENCE = [f"docs/{name}.md" for name in ("failures", "proxies", "reads", "writes")]
 RUST = ROOT / "examples" / "quickstart" / "examples"
 JAVA = ROOT / "examples" / "java" / "src" / "main" / "java"
 # The quoted Rust examples that run on the dev server, and their Java classes.
@@ -35,6 +35,7 @@ TASKS = ROOT / "examples" / "tasks"
 # The examples that the task guides quote in all four languages. The dev server lacks the engines of the second list.
 KV_TASKS = ["read_write", "list_secrets", "roll_back", "delete_secret", "watch_secret", "rotate", "rotate_with"]
 ENGINE_TASKS = ["encrypt_field", "issue_certificate"]
+BAO_ON_PATH = f"PATH={shlex.quote(str(servers.BAO.parent))}:$PATH"
 SERVICE_ACCOUNT = "system:serviceaccount:default:my-app"
 
 
@@ -45,8 +46,9 @@ def guide(part: Part) -> None:
     with commands.clone(npm) as folder:
         demo, printed, *_ = (code for mark, _, _, code in pages.BLOCK.findall((ROOT / "README.md").read_text()) if not mark)
         commands.check(part, "the output of the README's demo", demo, folder, env, printed.splitlines())
-        for page in sorted(set(GUIDE.glob("*.md")) - {CONNECT}) + REFERENCE:
-            _examples(part, page, [devserver], folder, env)
+        for page in example_pages():
+            if page != CONNECT:
+                _examples(part, page, [devserver], folder, env)
         for package in ("python", "wasm"):
             # The first uses an in-memory server, and the second the reader's own.
             _examples(part, ROOT / package / "README.md", [devserver, *commands.TWO_VARIABLES], folder, env, count=2)
@@ -55,7 +57,7 @@ def guide(part: Part) -> None:
             _compiled(part, RUST / f"{name}.rs", [devserver, rust / name])
         _tasks(part, devserver, rust, folder, env)
         python, js = (code for _, _, language, code in pages.BLOCK.findall(CONNECT.read_text()) if language in ("python", "js"))
-        checks = {python: _save(folder, "python", python), js: _save(folder, "js", js)}
+        checks = {python: save(folder, "python", python), js: save(folder, "js", js)}
         _connect(part, folder, env, checks | {(RUST / "connect.rs").read_text(): [str(rust / "connect")]})
 
 
@@ -65,22 +67,31 @@ def java(part: Part) -> None:
     devserver = built.program("baokit-devserver")
     for name in COMPILED.values():
         _compiled(part, JAVA / f"{name}.java", [devserver, *command, name])
-    *_, policy, approle, _, _ = pages.shell_blocks(CONNECT)
-    script = f"PATH={shlex.quote(str(servers.BAO.parent))}:$PATH\nbao auth enable approle\n{policy}{approle}"
-    with tempfile.TemporaryDirectory() as folder, _server_with_engines(part, Path(folder)) as root:
+    with tempfile.TemporaryDirectory() as folder, server_with_engines(part, Path(folder)) as root:
         for name in KV_TASKS + ENGINE_TASKS:
             java_class = name.title().replace("_", "")
             server = [devserver] if name in KV_TASKS else []
             _compiled(part, JAVA / f"{java_class}.java", [*server, *command, java_class], None if server else root, Path(folder))
-        env = root | {"TENANT_ALLOWED_MOUNTS": "secret"}
-        _compiled(part, JAVA / "Connect.java", ["bash", "-ec", script + shlex.join([*command, "Connect"])], env)
+        _compiled(part, JAVA / "Connect.java", [*approle_login(), *command, "Connect"], root)
+
+
+def example_pages(tree: Path = ROOT) -> list[Path]:
+    """Returns the pages of a checkout's manual whose Python and JavaScript blocks are whole programs."""
+    return [*sorted(tree.glob("docs/guide/*.md")), *(tree / name for name in REFERENCE)]
+
+
+def approle_login(tree: Path = ROOT) -> list[str]:
+    """Returns a prefix that sets up connect.md's AppRole on a real server, and runs a command with its variables."""
+    *_, policy, approle, _, _ = pages.shell_blocks(tree / CONNECT.relative_to(ROOT))
+    script = f'{BAO_ON_PATH}\nbao auth enable approle\n{policy}{approle}TENANT_ALLOWED_MOUNTS=secret exec "$@"'
+    return ["bash", "-ec", script, "bash"]
 
 
 def _tasks(part: Part, devserver: Path, rust: Path, folder: Path, env: dict[str, str]) -> None:
     """Runs the task guides' Python, JavaScript and Rust in a clone, and checks the table of policies."""
     # Node finds the clone's npm package only if it doesn't follow the link to the checkout.
     tasks = folder / TASKS.relative_to(ROOT)
-    with _server_with_engines(part, folder) as root:
+    with server_with_engines(part, folder) as root:
         for name in KV_TASKS + ENGINE_TASKS:
             programs: dict[Path, list[str | Path]] = {
                 TASKS / f"{name}.py": [sys.executable, tasks / f"{name}.py"],
@@ -97,13 +108,13 @@ def _tasks(part: Part, devserver: Path, rust: Path, folder: Path, env: dict[str,
 
 
 @contextmanager
-def _server_with_engines(part: Part, folder: Path) -> Iterator[dict[str, str]]:
+def server_with_engines(part: Part, folder: Path, tree: Path = ROOT) -> Iterator[dict[str, str]]:
     """Starts a real server, sets up transit and PKI with the guide's commands, and yields the root's variables."""
     with servers.real_server() as url:
         root = {"BAO_ADDR": url, "BAO_TOKEN": "root"}
-        for script in sorted(TASKS.glob("*.sh")):
-            command = ["bash", "-ec", f"PATH={shlex.quote(str(servers.BAO.parent))}:$PATH\n{script.read_text()}"]
-            part.check(str(script.relative_to(ROOT)), command, timeout=60, env=root, cwd=folder)
+        for script in sorted(tree.glob("examples/tasks/*.sh")):
+            command = ["bash", "-ec", f"{BAO_ON_PATH}\n{script.read_text()}"]
+            part.check(str(script.relative_to(tree)), command, timeout=60, env=root, cwd=folder)
         yield root
 
 
@@ -122,7 +133,7 @@ def _examples(
     """Runs a page's Python and JavaScript on the dev server, or its first `count` blocks. Quoted files have their own tests."""
     for number, (mark, _, language, code) in enumerate(pages.BLOCK.findall(page.read_text())[:count], 1):
         if language in ("python", "js") and mark != "lines of":
-            title, command = f"{page.relative_to(ROOT)}, block {number}", _save(folder, language, code)
+            title, command = f"{page.relative_to(ROOT)}, block {number}", save(folder, language, code)
             if language == "python":
                 # Running it would miss those in functions that it never calls.
                 ruff = [tools.python_tools() / "bin" / "ruff", "check", "--isolated", "--no-cache", "--select=F821"]
@@ -132,7 +143,7 @@ def _examples(
                 part.check(title, [*server, *command], timeout=60, env=env, cwd=folder, expect=expect)
 
 
-def _save(folder: Path, language: str, code: str) -> list[str]:
+def save(folder: Path, language: str, code: str) -> list[str]:
     """Writes an example to a file, and returns the command that runs it."""
     file = folder / ("block.py" if language == "python" else "block.mjs")
     file.write_text(code)

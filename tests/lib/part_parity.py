@@ -120,6 +120,7 @@ def _servers(folder: Path) -> Iterator[dict[str, str]]:
         settings = {
             "BIND": address, "SECRETS_PUBLIC_URL": f"http://{address}", "AUDIT_FILE": os.devnull,
             "SECRETS_API_REQUIRE_AUTH": "true", "SECRETS_ENFORCE_SCOPES": "true", "OIDC_ISSUER": issuer,
+            "TENANT_SALT": "the salt of these tests",
         }
         running.enter_context(servers.listening([binary], direct | settings))
         # The service rejects proofs from before its start, and their timestamps are rounded down to seconds.

@@ -16,9 +16,7 @@ from report import Part, says
 BENCH = "--manifest-path=tests/bench/Cargo.toml"
 FUZZ = "--manifest-path=tests/fuzz/Cargo.toml"
 # These packages need a real server, and have their own suites.
-REAL = {
-    "baokit-openbao", "ha-cluster", "chaos", "rotate-postgres", "pool-postgres", "secrets-api", "baokit-released", "baokit-cli",
-}
+REAL = {"baokit-openbao", "ha-cluster", "chaos", "rotate-postgres", "pool-postgres", "secrets-api", "baokit-cli"}
 # Their tests run on virtual time, so a busy machine can't fail them.
 SANS_IO = {"baokit-core", "baokit-core-testing", "baokit-service"}
 WASM_TARGET = "wasm32-unknown-unknown"
@@ -144,7 +142,7 @@ def wasm_core(part: Part) -> None:
     part.verdict("core is linked", b"TENANT_ALLOWED_MOUNTS" not in module.read_bytes() and "its strings are not in the module")
 
 
-WORKLOADS = {"simulation": [], "kept credentials": ["--leases"], "slow links": ["--slow"]}
+WORKLOADS = {"simulation": [], "kept credentials": ["--leases"], "slow links": ["--slow"], "tokens": ["--tokens"]}
 SIMULATOR = ["cargo", "run", "--release", "--locked", "-p", "simulation", "--features", "broken-rules", "--"]
 # Full optimisation would take longer than it saves.
 SIMULATOR_PROFILE = {
@@ -162,7 +160,7 @@ def simulation_short(part: Part) -> None:
 
 
 def simulation_long(part: Part) -> None:
-    """50,000 runs on a simulated cluster, and as many with kept credentials and on slow links, with seeds that change each day"""
+    """50,000 runs of each workload on a simulated cluster, with seeds that change each day"""
     count = 50_000
     first = int(time.strftime("%Y%m%d", time.gmtime())) * 100_000
     command = ["cargo", "run", "--release", "--locked", "-p", "simulation", "--", "--survey"]
@@ -181,6 +179,7 @@ def simulation(part: Part) -> None:
     part.check("simulation", [*command, "1000"], expect=_campaign_problem, env=env, timeout=2 * built.LIMIT)
     part.check("kept credentials", [*command, "3000", "--leases"], expect=says("3000 seeds, 0 violations"), env=env)
     part.check("slow links", [*command, "1000", "--slow"], expect=says("1000 seeds, 0 violations"), env=env)
+    part.check("tokens", [*command, "500", "--tokens"], expect=says("500 seeds, 0 violations"), env=env)
     part.check("overload", [*command, "100", "--overload"], expect=says("100 seeds, 0 violations"), env=env)
     matrix = [*command[:-1], "--stalls"]
     part.check("recovery from stalls", matrix, expect=says("324 cells, 32 uncured, 0 unexpected"), env=env)

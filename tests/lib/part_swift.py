@@ -1,4 +1,4 @@
-"""Tests the Swift package from applications' projects, and the generated sources that were released before it."""
+"""Tests the Swift package from applications' projects, and the generated sources without it."""
 
 import plistlib
 import re
@@ -12,14 +12,11 @@ import commands
 import part_lint
 import swift
 from children import ROOT, output, run
-from released_servers import released_servers
 from report import Part, says
-from servers import flow_server, listening
+from servers import flow_server, listening, real_server
 
 SOURCE = ROOT / "bindings" / "uniffi" / "swift"
-RELEASED = ROOT / "tests" / "released" / "swift" / "quickstart.swift"
-# The commits that have a program `released_COMMIT.swift`, each with its own target below.
-RELEASES = ("9a56cf04", "e79e3c5a", "71c713b8", "74c0880d", "31710796", "7891dbf9")
+SOURCES_EXAMPLE = ROOT / "examples" / "quickstart_sources.swift"
 ROTATED = says("rotated: version 1 -> 2")
 TEST_CASE = re.compile(r"^Test Case '(.+)' (passed|failed|skipped) \(", re.MULTILINE)
 QUICKSTARTS = """// swift-tools-version: 6.0
@@ -32,13 +29,7 @@ let package = Package(
     dependencies: [.package(path: "{package}")],
     targets: [
         .executableTarget(name: "Example", dependencies: [baokit]),
-        .executableTarget(name: "Released", dependencies: [baokit], swiftSettings: [.swiftLanguageMode(.v5)]),
-        .executableTarget(name: "Released9a56cf04", dependencies: [baokit]),
-        .executableTarget(name: "Releasede79e3c5a", dependencies: [baokit]),
-        .executableTarget(name: "Released71c713b8", dependencies: [baokit]),
-        .executableTarget(name: "Released74c0880d", dependencies: [baokit]),
-        .executableTarget(name: "Released31710796", dependencies: [baokit]),
-        .executableTarget(name: "Released7891dbf9", dependencies: [baokit]),
+        .executableTarget(name: "Mode5", dependencies: [baokit], swiftSettings: [.swiftLanguageMode(.v5)]),
     ]
 )
 """
@@ -52,18 +43,18 @@ def swift_toolchain(part: Part) -> None:
 def swift_package(part: Part) -> None:
     """the Swift package in new projects, in language modes 5 and 6, with the shared vectors"""
     binaries = built.programs("baokit-bindgen", "baokit-devserver")
-    with tempfile.TemporaryDirectory() as folder, released_servers() as servers:
-        _xctest(part, binaries, Path(folder), servers["RELEASED_REAL_URL"])
+    with tempfile.TemporaryDirectory() as folder, real_server() as real_url:
+        _xctest(part, binaries, Path(folder), real_url)
         if part.pattern:
             return
         _format(part)
         _privacy_manifest(part)
-        _quickstarts(part, binaries, Path(folder), servers)
+        _quickstarts(part, binaries, Path(folder))
         _generated_sources(part, binaries, Path(folder))
 
 
 def _format(part: Part) -> None:
-    files = [name for name in part_lint.new_files(".swift") if not name.startswith("tests/released/")]
+    files = part_lint.new_files(".swift")
     part.check("swift-format", [*swift.formatter(), "lint", "--strict", "--configuration", SOURCE / ".swift-format", *files])
 
 
@@ -101,31 +92,26 @@ def _privacy_manifest(part: Part) -> None:
     part.verdict("PrivacyInfo.xcprivacy", not is_declared and "it isn't bundled, or gives no reason for file timestamps")
 
 
-def _quickstarts(part: Part, binaries: Path, folder: Path, servers: dict[str, str]) -> None:
-    """Runs the example and the released programs. The released quickstart gets an import, and uses language mode 5."""
+def _quickstarts(part: Part, binaries: Path, folder: Path) -> None:
+    """Runs both examples on the package. That of the generated sources gets an import, and uses language mode 5."""
     project = folder / "quickstarts"
-    for name in ("Example", "Released", *(f"Released{commit}" for commit in RELEASES)):
+    for name in ("Example", "Mode5"):
         (project / "Sources" / name).mkdir(parents=True)
     (project / "Package.swift").write_text(QUICKSTARTS.format(package=swift.PACKAGE))
     shutil.copy(ROOT / "examples" / "quickstart.swift", project / "Sources" / "Example" / "main.swift")
-    (project / "Sources" / "Released" / RELEASED.name).write_text("import Baokit\n" + RELEASED.read_text())
-    for commit in RELEASES:
-        shutil.copy(RELEASED.with_name(f"released_{commit}.swift"), project / "Sources" / f"Released{commit}")
+    (project / "Sources" / "Mode5" / SOURCES_EXAMPLE.name).write_text("import Baokit\n" + SOURCES_EXAMPLE.read_text())
     executables = swift.build(project)
-    for name, prefix in {"Example": commands.TWO_VARIABLES, "Released": []}.items():
+    for name, prefix in {"Example": commands.TWO_VARIABLES, "Mode5": []}.items():
         part.check(name, [binaries / "baokit-devserver", *prefix, *swift.command(executables / name)], expect=ROTATED)
-    for commit in RELEASES:
-        executable = swift.command(executables / f"Released{commit}")
-        part.check(f"released_{commit}.swift", executable, env=servers, expect=says(f"released {commit}: ok"))
 
 
 def _generated_sources(part: Part, binaries: Path, folder: Path) -> None:
-    """Compiles the released quickstart with the generated sources, and runs it on the Rust transport."""
+    """Compiles the generated sources with their example, and runs it on the Rust transport."""
     generate = [ROOT / "bindings" / "uniffi" / "build", "swift"]
     part.require("bindings/uniffi/build swift", generate, env={"BAOKIT_BUILT": str(binaries)})
-    generated, library, executable = ROOT / "target" / "uniffi" / "swift", binaries / "deps", folder / "released"
+    generated, library, executable = ROOT / "target" / "uniffi" / "swift", binaries / "deps", folder / "quickstart"
     module = ["-Xcc", f"-fmodule-map-file={generated / 'baokitFFI.modulemap'}", f"-I{generated}"]
     link = [f"-L{library}", "-lbaokit_uniffi", "-Xlinker", "-rpath", "-Xlinker", str(library)]
-    sources = [generated / "baokit.swift", RELEASED]
+    sources = [generated / "baokit.swift", SOURCES_EXAMPLE]
     if part.check("swiftc", swift.command("swiftc", "-parse-as-library", "-wmo", *module, *link, *sources, "-o", executable)):
         part.check("the generated sources", [binaries / "baokit-devserver", *swift.command(executable)], expect=ROTATED)

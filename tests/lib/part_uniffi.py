@@ -31,13 +31,8 @@ from report import Part, says
 OKHTTP_5 = "-Dokhttp.version=5.3.2"
 # The tests that run on the mobile library in CI. The nightly suite `kotlin-1.9` runs more.
 ON_MOBILE = "VectorsTest,OkHttpTest,OkHttpConnectionTest,IdleConnectionTest,CallbacksTest,LoadTest,IdentityTest,WaitingTest"
-# The two excluded classes also test settings that only the Rust transport accepts.
-ON_KOTLIN_1_9 = "*Test,!CallsTest,!BadInputTest"
-# The pin that bindings/uniffi/README.md prescribes for Kotlin 1.9.
-COROUTINES = (
-    "<dependency><groupId>org.jetbrains.kotlinx</groupId>"
-    "<artifactId>kotlinx-coroutines-core-jvm</artifactId><version>1.8.1</version></dependency>"
-)
+# The excluded classes also test settings that only the Rust transport accepts.
+ON_KOTLIN_1_9 = "*Test,!CallsTest,!BadInputTest,!ArgumentsTest"
 JAVA_APP_OUTPUT = "1 value 200 false SECRET_NOT_FOUND, observed SECRET_NOT_FOUND and 0 failovers"
 # The jars that every application needs.
 REQUIRED_JARS = ("baokit-", "jna-", "kotlin-stdlib-", "kotlinx-coroutines-")
@@ -62,9 +57,8 @@ def oldest_kotlin(part: Part) -> None:
     """the Kotlin and Java tests with Kotlin 1.9's compiler and standard library, OkHttp 4 and the mobile library"""
     jvm.install_jar()
     with tempfile.TemporaryDirectory() as folder:
-        pom = jvm.copy_project(BINDING / "kotlin-tests", folder) / "pom.xml"
-        pom.write_text(pom.read_text().replace("<dependencies>", f"<dependencies>{COROUTINES}", 1))
-        _run_tests(part, pom.parent, "kotlin-1.9", "-Dkotlin.version=1.9.25", f"-Dtest={ON_KOTLIN_1_9}", "test")
+        project = jvm.copy_project(BINDING / "kotlin-tests", folder)
+        _run_tests(part, project, "kotlin-1.9", "-Dkotlin.version=1.9.25", f"-Dtest={ON_KOTLIN_1_9}", "test")
 
 
 def jvms(part: Part) -> None:

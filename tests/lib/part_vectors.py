@@ -9,6 +9,8 @@ from servers import REPORTS, new_report
 # Each face, and the part of tests/run that runs it.
 FACES = {"rust": "rust", "python": "python", "python-asyncio": "python", "javascript": "wasm", "kotlin": "uniffi", "swift": "swift"}
 FACES |= {"kotlin-okhttp": "uniffi"}
+# The needs that a face lacks by design. JavaScript's verifyBatch returns false for a rejected item, not its error.
+LACKS = {"javascript": {"verify_errors"}}
 
 
 def vectors(part):
@@ -34,6 +36,7 @@ def vectors(part):
         needs = {case["need"] for case in tally["skipped"]}
         if needs:
             print(f"{'':<16}{skipped} skipped, which need {', '.join(sorted(needs))}")
+        needs -= LACKS.get(face, set())
         part.verdict(f"{face} skips nothing", needs and f"it lacks {', '.join(sorted(needs))}")
         bad = cases - skipped - good
         part.verdict(f"every vector in {face}", (bad or not good) and f"{bad} differ: {tally['failures'][:5]}")

@@ -38,7 +38,6 @@ import part_python
 import part_rehearsal
 import part_release
 import part_released
-import part_released_tests
 import part_rotation
 import part_rust
 import part_service
@@ -156,7 +155,7 @@ MORE = {
     ),
     "slow-links": Suite(part_slow.slow_links, "javascript", "OpenBao Node", PYTHON + JS + "tests/parity", LAST),
     "edge": Suite(part_edge.edge, "javascript", "OpenBao Node", EDGE, LAST),
-    "released": Suite(part_released.released, "all-languages", "OpenBao Maven Node", EVERY_LANGUAGE + "tests/released", FILLER),
+    "released": Suite(part_released.released, "all-languages", "OpenBao Maven Node", EVERY_LANGUAGE + "*.md examples", FILLER),
     "spring": Suite(part_spring.spring, "jvm", "OpenBao PostgreSQL Maven", SPRING, FILLER),
     "django": Suite(part_django.django, "python", "OpenBao PostgreSQL", DJANGO, FILLER),
     "rotation": Suite(part_rotation.rotation, "python", "Linux OpenBao PostgreSQL jq", ROTATION, FILLER),
@@ -202,14 +201,11 @@ NIGHTLY = {
     "changes": Suite(part_clusters.changes, "javascript", "OpenBao HAProxy Node", CLUSTER + PYTHON + JS),
     "chaos-python": Suite(part_clusters.chaos_python, "chaos", "OpenBao HAProxy", CLUSTER + PYTHON),
     "rotation-long": Suite(part_rotation.rotation_long, "rotation", "OpenBao HAProxy PostgreSQL", ROTATION + CLUSTER),
-    "rotation-mixed": Suite(part_rotation.rotation_mixed, "rotation", "Linux OpenBao PostgreSQL jq", ROTATION),
-    "api-mixed": Suite(part_api.api_mixed, "rotation", "Linux OpenBao", API),
     "rotation-histories": Suite(part_rotation.rotation_histories, "rotation", "", CORE),
     "facts": Suite(part_clusters.facts, "chaos", "Linux OpenBao OpenBao-2.6.1 HAProxy", PYTHON + "tests/facts tests/overload"),
     "overload": Suite(part_overload.overload, "overload", part_overload.NEEDS, API + PYTHON + "tests/overload tests/pools"),
     "leaks": Suite(part_leaks.leaks, "leaks", "Linux Maven Node", EVERY_LANGUAGE + "tests/leaks"),
     "pythons": Suite(part_python.all_pythons, "python", "OpenBao", PYTHON),
-    "released-tests": Suite(part_released_tests.released_tests, "javascript", "OpenBao Node", PYTHON + JS),
     "runtimes": Suite(part_wasm.all_runtimes, "javascript", "OpenBao Node conda", JS),
     "edge-long": Suite(part_edge.edge_long, "edge", "Linux OpenBao HAProxy Node", EDGE + CLUSTER),
     "edge-examples": Suite(part_edge.edge_examples, "edge", "Node curl", EDGE + "docs/guide/rust-edge.md"),
@@ -268,8 +264,8 @@ SUITES = USUAL | MORE | NIGHTLY | RELEASE | ADVISORIES
 FILTERABLE = {
     "core", "rust", "flow", "cli", "chaos", "ha-cluster", "openbao", "identity", "postgres", "cli-tools", "service", "vault",
     "docs", "uniffi", "python", "swift", "wasm", "tenants", "edge", "released", "spring", "django", "rotation", "others",
-    "keycloak", "hydra", "opa", "vault-aws", "vault-failover", "browser", "rotation-mixed", "api-mixed", "rotation-histories",
-    "pythons", "runtimes", "edge-long", "kotlin-1.9", "robolectric", "cli-large",
+    "keycloak", "hydra", "opa", "vault-aws", "vault-failover", "browser", "rotation-histories", "pythons", "runtimes",
+    "edge-long", "kotlin-1.9", "robolectric", "cli-large",
 }
 GROUPS = {
     "quick": {name: SUITES[name] for name in ("format", "lint", "lint-python", "core", "rust", "docs")},

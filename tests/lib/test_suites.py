@@ -3,16 +3,22 @@
 import io
 import os
 import re
+import shutil
 import signal
 import subprocess
 import sys
+import tempfile
 import unittest
 from collections.abc import Callable
+from contextlib import redirect_stdout
 from operator import methodcaller
+from pathlib import Path
 from unittest import mock
 
 import display
 import needs
+import part_guide
+import part_released
 import rust_version
 import selection
 from changed import affected
@@ -182,6 +188,44 @@ class Filter(unittest.TestCase):
         self.assertLessEqual(FILTERABLE, SUITES.keys())
         status, text = run([sys.executable, "tests/run", "format", "-k", "a"], timeout=60, quiet=True)
         self.assertEqual((status, "format can't filter" in text), (2, True), text)
+
+
+class Released(unittest.TestCase):
+    """Compares the checkout with a copy of it, which stands in for the release. No program really runs."""
+
+    def setUp(self) -> None:
+        folder = tempfile.TemporaryDirectory()
+        self.addCleanup(folder.cleanup)
+        self.release = Path(folder.name)
+        pages = {page.relative_to(ROOT) for page in part_guide.example_pages()}
+        for file in pages | {program.file for program in part_released.programs(ROOT)}:
+            (self.release / file).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy(ROOT / file, self.release / file)
+
+    def prepend(self, name: str, text: str) -> None:
+        (self.release / name).write_text(text + (self.release / name).read_text())
+
+    def check(self, exceptions: dict[str, part_released.Break], failure: str = "", output: str = "") -> tuple[list[str], int]:
+        """Returns the programs that were run, and the number of failed checks."""
+        part = Part("released")
+        with mock.patch("part_released._run", return_value=(failure, output)) as ran, redirect_stdout(io.StringIO()):
+            part_released.check(part, self.release, exceptions)
+        return [call.args[2].name for call in ran.call_args_list], part.failed
+
+    def test_only_changed_files_and_blocks_run(self) -> None:
+        self.assertEqual(self.check({}), ([], 0))
+        self.prepend("examples/quickstart.py", "# old\n")
+        self.prepend("wasm/README.md", "```js\n// old\n```\n")
+        self.assertEqual(self.check({}), (["examples/quickstart.py", "wasm/README.md, block 1"], 0))
+        self.assertEqual(self.check({}, "exit status 1")[1], 2)
+
+    def test_exception_must_differ_and_fail(self) -> None:
+        exceptions = {"examples/quickstart.py": part_released.Break("an upgrade step", "INVALID_VALUE")}
+        self.assertEqual(self.check(exceptions, "exit status 1"), ([], 1))
+        self.prepend("examples/quickstart.py", "# old\n")
+        self.assertEqual(self.check(exceptions)[1], 1)
+        self.assertEqual(self.check(exceptions, "exit status 1", "ImportError")[1], 1)
+        self.assertEqual(self.check(exceptions, "exit status 1", "INVALID_VALUE: a reason")[1], 0)
 
 
 class Table(unittest.TestCase):

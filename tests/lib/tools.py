@@ -21,7 +21,6 @@ LINT = ROOT / "tests" / "lint"
 PORCUPINE = ROOT / "tests" / "openbao" / "chaos" / "porcupine"
 CRATES = {
     "cargo-cyclonedx": "0.5.10",
-    "cargo-semver-checks": "0.51.0",
     # The same version as the library gungraun in tests/bench/Cargo.toml: they speak a protocol.
     "gungraun-runner": "0.20.0",
 }

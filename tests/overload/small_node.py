@@ -111,7 +111,7 @@ def secrets_api(cluster: Cluster, library: type[Replica], token: str) -> Iterato
         if library is Hvac:
             clients = [Hvac(cluster.url, token) for _ in range(CLIENTS)]
         else:
-            env = {"BIND": "127.0.0.1:0", **variables(cluster.url, token)}
+            env = {"BIND": "127.0.0.1:0", "SECRETS_API_REQUIRE_AUTH": "false", **variables(cluster.url, token)}
             api = stack.enter_context(servers.listening([os.environ["SECRETS_API"]], env))
             clients = [ApiReader(cluster, api, f"app-{number}") for number in range(CLIENTS)]
         outcome = _stall_readers(cluster, token, clients, seconds=12, duration=80, reads_per_second=1.9)

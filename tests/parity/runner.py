@@ -45,9 +45,7 @@ def fields(result: Any) -> dict[str, Any]:  # noqa: ANN401
             return {}
         case Secret(version=version, created_time=time, custom_metadata=metadata):
             return {"value": result.expose(), "version": version, "created_time": time, "custom_metadata": metadata}
-        case Change():
-            return {**result._asdict(), "created": result.created}
-        case Names() | Search():
+        case Change() | Names() | Search():
             return vars(result)
     return {name: list(map(fields, value)) if name == "versions" else value for name, value in result._asdict().items()}
 

@@ -56,6 +56,7 @@ async fn call(client: &Client, step: &Value) -> Result<Value> {
             })
         }
         "write" => json!(client.write(uri, second).await?),
+        "rotate" if at("/options/must_exist") == false => json!(client.rotate_or_create(uri, second).await?),
         "rotate" => json!(client.rotate(uri, second).await?),
         "patch" => json!(client.patch(uri, second).await?),
         "delete" => done(client.delete(uri).await?),

@@ -1,7 +1,6 @@
 """Runs `baokit rotate` on the key `password`, with psql in its steps."""
 
 import subprocess
-from pathlib import Path
 
 from openbao_server import PROGRAMS
 from postgres_server import find_program
@@ -15,8 +14,6 @@ TEST = f"PGPASSWORD=$(jq -r .new.password) {PSQL} -U app_a -c 'SELECT 1'"
 MONTHLY = ("--if-older-than", "30d")
 
 
-def rotate(
-    *options: str, apply: str = APPLY, test: str = TEST, undo: str = UNDO, programs: Path = PROGRAMS
-) -> subprocess.CompletedProcess[str]:
-    command = [str(programs / "baokit"), "rotate", KEY, "--apply", apply, "--test", test, "--undo", undo, *options]
+def rotate(*options: str, apply: str = APPLY, test: str = TEST, undo: str = UNDO) -> subprocess.CompletedProcess[str]:
+    command = [str(PROGRAMS / "baokit"), "rotate", KEY, "--apply", apply, "--test", test, "--undo", undo, *options]
     return subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=120)

@@ -3,6 +3,7 @@
 import os
 import sys
 import time
+from datetime import timedelta
 
 from rotate_db import AlternatingUsers
 from rotation_setup import URI
@@ -32,13 +33,13 @@ def announce(event: str) -> None:
     time.sleep(PAUSE)
 
 
-def main(period: float) -> None:
+def main(period: timedelta) -> None:
     parent = os.getppid()
     # An election can outlast this deadline, so some calls fail halfway.
     with Client.from_env(timeout=15) as client:
         while os.getppid() == parent:
             try:
-                done = client.rotate_applied(URI, client.rotation(if_older_than=period, must_exist=True), AnnouncedSteps())
+                done = client.rotate_applied(URI, client.rotation(if_older_than=period), AnnouncedSteps())
                 announce("not-due" if done.old_version == done.new_version else "published")
             except BaokitError as error:
                 print(error, file=sys.stderr)
@@ -46,4 +47,4 @@ def main(period: float) -> None:
 
 
 if __name__ == "__main__":
-    main(float(sys.argv[1]))
+    main(timedelta(seconds=float(sys.argv[1])))

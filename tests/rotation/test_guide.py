@@ -97,7 +97,7 @@ def test_failed_login_publishes_nothing(client: Client, postgres: Postgres, succ
 
 @each_job
 def test_two_runs_without_period_retire_leaked_password(client: Client, succeeds: Succeeds, job: str) -> None:
-    forced = job.replace("if_older_than=timedelta(days=30), ", "").replace("--if-older-than 30d ", "")
+    forced = job.replace("if_older_than=timedelta(days=30)", "").replace("--if-older-than 30d ", "")
     assert succeeds(forced)
     assert succeeds(forced)
     assert [can_log_in(login) for login in logins(client)] == [False, True, True]
@@ -124,7 +124,7 @@ def test_step_rejects_wrong_password(client: Client, succeeds: Succeeds, tmp_pat
 
 
 def test_monitor_alerts_if_job_never_ran(client: Client, openbao: OpenBao, succeeds: Succeeds) -> None:
-    client.rotate_with("openbao+kv2://secret/app/neighbour#token", client.rotation())
+    client.rotate_with("openbao+kv2://secret/app/neighbour#token", client.rotation(must_exist=False))
     try:
         assert succeeds(MONITOR.replace("--secret db", ""), MONITOR_POLICY)
         assert not succeeds(MONITOR, MONITOR_POLICY)

@@ -5,6 +5,7 @@ import subprocess
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from datetime import timedelta
 
 import pytest
 import targets
@@ -144,7 +145,7 @@ def test_staggered_jobs_rotate_each_secret_once(client: Client, postgres: Postgr
     def job() -> None:
         with Client.from_env() as own:
             for user, uri in uris.items():
-                own.rotate_applied(f"{uri}#password", own.rotation(if_older_than=3600), OnePassword())
+                own.rotate_applied(f"{uri}#password", own.rotation(if_older_than=timedelta(hours=1)), OnePassword())
                 if user == "user_20":
                     has_head_start.set()
 

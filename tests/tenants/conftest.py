@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from entry_points import SECRET, USERS, EntryPoints, Env
+from entry_points import OPEN, SECRET, USERS, EntryPoints, Env
 from identity import IdentityServer
 
 from baokit import Client
@@ -45,8 +45,8 @@ def entry_points(identity: IdentityServer, tmp_path: Path, caplog: pytest.LogCap
 
 @pytest.fixture
 def clients(openbao: str) -> dict[str, Env]:
-    """The variables of each tenant's client."""
-    common = {"OPENBAO_URL": openbao, "OPENBAO_TOKEN": "root", "TENANT_ALLOWED_MOUNTS": "secret"}
+    """The variables of each tenant's client. They serve anyone, unless `checks` is added."""
+    common = OPEN | {"OPENBAO_URL": openbao, "OPENBAO_TOKEN": "root", "TENANT_ALLOWED_MOUNTS": "secret"}
     return {tenant: common | {"TENANT_ID": tenant, "OPENBAO_NAMESPACE": tenant} for tenant in USERS}
 
 

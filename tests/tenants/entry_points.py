@@ -7,6 +7,7 @@ import select
 import shutil
 import signal
 import subprocess
+import sys
 import time
 import traceback
 from collections.abc import Callable, Coroutine
@@ -31,11 +32,16 @@ SECRET = "openbao+kv2://secret/app#token"
 PUBLIC_URL = "http://localhost"
 DENIED = "SECRET_AUTHZ_FAILED"
 LIMIT = 120
+OPEN = {"SECRETS_API_REQUIRE_AUTH": "false"}
 
 T = TypeVar("T")
 Env = dict[str, str]
 Pending = Coroutine[Any, Any, object]
 EntryPoint = Callable[["Call"], tuple[object, list[Json]]]
+
+
+class NotStarted(Exception):
+    """A host in another process refused its settings. The message is its output."""
 
 
 class Call(NamedTuple):
@@ -130,13 +136,22 @@ class EntryPoints(ExitStack):
         self._identity, self._folder, self._caplog = identity, folder, caplog
         self._node: subprocess.Popen[str] | None = None
 
-    def serve(self, env: Env) -> str:
-        """Starts `secrets-api`, and returns its URL."""
+    def serve(self, env: Env, *, is_asgi: bool = False) -> str:
+        """Starts `secrets-api`, or examples/crudservice, and returns its URL."""
         log = self._folder / str(uuid4())
         command = [os.environ.get("BAOKIT_SECRETS_API", TARGET / "debug" / "secrets-api")]
+        if is_asgi:
+            command = [sys.executable, TARGET.parent / "examples" / "crudservice" / "app.py"]
+            env = env | {"PYTHONPATH": os.pathsep.join(sys.path)}
         output = self.enter_context(log.open("w"))
-        self._start(command, env=env | {"BIND": "127.0.0.1:0"}, log=output)
-        return wait_for(lambda: log.read_text().rpartition("\n")[0].partition("listening on ")[2]).split()[0]
+        child = self._start(command, env=env | {"BIND": "127.0.0.1:0"}, log=output)
+
+        def address() -> str:
+            if child.poll() is not None:
+                raise NotStarted(log.read_text())
+            return log.read_text().rpartition("\n")[0].partition("listening on ")[2]
+
+        return wait_for(address).split()[0]
 
     def binary(self, env: Env) -> EntryPoint:
         audit = self._folder / str(uuid4())
@@ -183,6 +198,8 @@ class EntryPoints(ExitStack):
             assert self._node
             print(json.dumps(settings | call.request(self._identity)), file=self._node.stdin, flush=True)
             response = json.loads(self._read_node())
+            if "error" in response:
+                raise NotStarted(response["error"])
             return summary(response["body"]), response["events"]
 
         return run

@@ -1,5 +1,5 @@
 // Serves every tenant with one SecretsApi, or with one per request. Each line of input is a request with its settings.
-// After "ready", each line of output is the response with its audit events.
+// After "ready", each line of output is the response with its audit events, or the error of the settings.
 
 import { createInterface } from "node:readline";
 import { SecretsApi } from "baokit/service";
@@ -14,6 +14,10 @@ console.log("ready");
 for await (const line of createInterface({ input: process.stdin })) {
   const { env, url, method, headers, content, isPerRequest } = JSON.parse(line);
   const api = isPerRequest ? createApi() : shared;
-  const response = await api.fetch(new Request(url, { method, headers, body: content }), { ...connection, ...env });
-  console.log(JSON.stringify({ body: await response.json(), events: events.splice(0) }));
+  try {
+    const response = await api.fetch(new Request(url, { method, headers, body: content }), { ...connection, ...env });
+    console.log(JSON.stringify({ body: await response.json(), events: events.splice(0) }));
+  } catch (error) {
+    console.log(JSON.stringify({ error: `${error.code}: ${error.message}` }));
+  }
 }

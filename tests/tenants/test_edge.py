@@ -101,7 +101,8 @@ def test_setting_that_cannot_work_fails_at_the_start(
 ) -> None:
     env = clients["acme"] | checks
     assert start_error(runtime, env, identity) is None
-    assert start_error(runtime, clients["acme"], identity) == ("MISSING_SETTING", "SECRETS_API_REQUIRE_AUTH")
+    closed = {name: value for name, value in clients["acme"].items() if name != "SECRETS_API_REQUIRE_AUTH"}
+    assert start_error(runtime, closed, identity) == ("MISSING_SETTING", "OIDC_ISSUER")
     for name, value in {"SECRETS_POLICY": "rules.yaml", "YAML_VAULT_PATH": "a.yaml", "FILE_ALLOWED_NAMES": "a"}.items():
         assert start_error(runtime, env | {name: value}, identity) == ("INVALID_SETTING", name)
 
@@ -142,7 +143,8 @@ def test_joined_credentials_are_rejected(clients: dict[str, Env], checks: Env, i
 
 
 def test_handler_per_request_allows_no_replay_on_workers(clients: dict[str, Env], checks: Env, identity: IdentityServer) -> None:
-    env = clients["acme"] | checks | {"ANTI_REPLAY_TTL_S": "600"}
+    # Only development allows single-use tokens without a store.
+    env = clients["acme"] | checks | {"ANTI_REPLAY_TTL_S": "600", "ENVIRONMENT": "test"}
     request = Call(identity.claims("ada", jti=str(uuid4()))).request(identity)
     assert [respond("workers", env, request) for _ in range(2)] == ["acme", "TOKEN_REPLAYED"]
 

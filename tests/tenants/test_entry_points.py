@@ -23,7 +23,7 @@ def test_two_tenants_stay_apart(
     os.environ.update(clients["acme"])
     env, served = dict(checks), {}
     for tenant in USERS:
-        env.update(clients[tenant])
+        env.update(clients[tenant] | checks)
         served[tenant] = getattr(entry_points, name)(env)
     env["SECRETS_API_REQUIRE_AUTH"] = "false"
     cases = [(tenant, user, value) for user in (*USERS.values(), None) for tenant in USERS for value in (None, tenant)]
@@ -72,6 +72,7 @@ def decisions(identity: IdentityServer) -> dict[str, tuple[Env, list[tuple[Call,
             (Call(ada(roles=["admin"])), "acme"),
             (Call(ada(roles={"admin": {}})), "acme"),
             (Call(ada(realm_access={"roles": ["admin"]})), "acme"),
+            (Call(ada(scope="admin")), DENIED),
             (Call(ada(scope="admin", roles=[])), DENIED),
             (Call(ada(scope="admin", realm_access={})), DENIED),
             (Call(ada(roles=["former admin"])), DENIED),
@@ -82,7 +83,7 @@ def decisions(identity: IdentityServer) -> dict[str, tuple[Env, list[tuple[Call,
             (Call(ada(groups=["contractors"])), DENIED),
             (Call(ada(groups=None)), "acme"),
         ]),
-        "replay": ({"ANTI_REPLAY_TTL_S": "600"}, [
+        "replay": ({"ANTI_REPLAY_TTL_S": "600", "ENVIRONMENT": "test"}, [
             (Call(ada(jti="once")), "acme"),
             (Call(ada(jti="once")), "TOKEN_REPLAYED"),
         ]),

@@ -14,7 +14,7 @@ from unittest import mock
 from uuid import UUID
 
 import pytest
-from entry_points import DENIED, SECRET, Call, EntryPoints, Env, Wrapped, in_fork, outcome, send
+from entry_points import DENIED, OPEN, SECRET, Call, EntryPoints, Env, Wrapped, in_fork, outcome, send
 from identity import IdentityServer, Json, SigningKey
 from test_entry_points import ADMINS
 
@@ -50,26 +50,26 @@ def test_clients_with_the_same_mounts_have_their_own_owners(
 
 
 def test_permits_are_never_shared_between_clients(clients: dict[str, Env], checks: Env, identity: IdentityServer) -> None:
-    os.environ.update(checks, GRANT_MAX_USES_DEFAULT="5", ANTI_REPLAY_TTL_S="600")
+    os.environ.update(checks, GRANT_MAX_USES_DEFAULT="5", ANTI_REPLAY_TTL_S="600", ENVIRONMENT="test")
     services = [with_strategy(env | {"TENANT_ID": "same"}) for env in clients.values()]
     assert [read(service, identity.claims("ada")) for service in services * 2] == ["acme", DENIED] * 2
     assert len(identity.questions) == 3
 
 
 def test_many_clients_accept_no_replay(clients: dict[str, Env], caplog: pytest.LogCaptureFixture) -> None:
-    os.environ["ANTI_REPLAY_TTL_S"] = "600"
+    os.environ.update(OPEN, ANTI_REPLAY_TTL_S="600", ENVIRONMENT="test")
     rotations = [RotationController(AsyncClient.from_env(clients["acme"])) for _ in range(17)]
     for expected in ("rotated", "TOKEN_REPLAYED"):
         for jti, rotation in enumerate(rotations):
             assert outcome(rotation.rotate_kvv2(SECRET, "acme", Call({"sub": "ada", "jti": jti}).context)) == expected
-    assert caplog.text.count("SECRETS_ENFORCE_SCOPES is off") == 1
+    assert caplog.text.count("SECRETS_API_REQUIRE_AUTH is false") == 1
     set_shared_client(None)
     assert outcome(rotations[0].rotate_kvv2(SECRET, "acme", Call({"sub": "ada", "jti": 0}).context)) == "rotated"
 
 
 @pytest.mark.parametrize("process", [{}, {"SECRETS_POLICY": "[]"}], ids=["missing", "different"])
 def test_checks_of_a_clients_mapping_are_not_dropped(clients: dict[str, Env], process: Env) -> None:
-    os.environ.update(process)
+    os.environ.update(OPEN | process)
     env = clients["globex"] | {"SECRETS_POLICY": ADMINS}
     client = AsyncClient.from_env(env)
     with pytest.raises(VaultOperationError, match=r"SECRETS_POLICY: .* env="):
@@ -193,9 +193,20 @@ def test_env_of_another_tenant_than_the_client_is_rejected(clients: dict[str, En
     assert outcome(RotationController(acme, env=env).rotate_kvv2(SECRET, "acme")) == REFUSED
 
 
+@pytest.mark.parametrize("name", ["HASHICORP_NAMESPACE", "VAULT_NAMESPACE"])
+def test_env_of_another_hashicorp_namespace_is_rejected(openbao: str, name: str) -> None:
+    common = OPEN | {"VAULT_ADDR": openbao, "VAULT_TOKEN": "root", "TENANT_ALLOWED_MOUNTS": "secret"}
+    acme, globex = common | {name: "acme"}, common | {name: "globex"}
+    uri = "hashicorp+kv2://secret/app#token"
+    for variables, settings in ((acme, {}), (common, {"namespace": "acme"})):
+        client = AsyncClient.from_env(variables, provider="hashicorp+kv2", **settings)
+        envs = [acme, acme | {"OPENBAO_NAMESPACE": "unrelated"}, globex, common | {"OPENBAO_NAMESPACE": "globex"}]
+        assert [read(VaultService(client=client, env=env), uri=uri) for env in envs] == ["acme", "acme", REFUSED, REFUSED]
+
+
 def test_env_may_name_the_clients_tenant_in_another_way(clients: dict[str, Env]) -> None:
     client = AsyncClient.from_env(clients["acme"], tenant_id="globex", namespace="globex")
-    assert [read(VaultService(client=client, env=env)) for env in ({}, *clients.values())] == ["globex"] * 3
+    assert [read(VaultService(client=client, env=env)) for env in (OPEN, *clients.values())] == ["globex"] * 3
 
 
 def test_strategy_may_read_through_a_secrets_api(
@@ -237,6 +248,7 @@ def test_strategy_that_reads_with_another_client_is_rejected(clients: dict[str, 
 
 
 def test_patched_strategy_or_client_is_still_called(clients: dict[str, Env]) -> None:
+    os.environ.update(OPEN)
     client = AsyncClient.from_env(clients["acme"])
     strategy = OpenBaoVaultStrategy(client)
     service = VaultService(strategies={"openbao": strategy})
@@ -260,13 +272,11 @@ def test_strategies_bind_the_sender_and_audit_a_failed_read(
     assert (results, last_event(caplog)["event"]) == (["acme", "SENDER_KEY_MISMATCH"], "SECRET_ERROR")
 
 
-def test_scope_is_a_fallback_only_without_any_configured_claim(clients: dict[str, Env], caplog: pytest.LogCaptureFixture) -> None:
+def test_scope_never_counts_as_a_role(clients: dict[str, Env]) -> None:
     os.environ.update(clients["acme"], SECRETS_POLICY=ADMINS, SECRETS_SCOPE_CLAIMS="roles")
-    admin = {"sub": "ada", "scope": "admin"}
+    admin = {"sub": "ada", "scope": "admin", "scp": ["admin"]}
     assert {read(VaultService(), admin | {"roles": roles}) for roles in (None, [], "", {"user"})} == {DENIED}
-    assert "its scope is used" not in caplog.text
-    assert [read(VaultService(), admin) for _ in range(2)] == ["acme"] * 2
-    assert caplog.text.count("its scope is used") == 1
+    assert [read(VaultService(), admin | more) for more in ({}, {"roles": ["admin"]})] == [DENIED, "acme"]
 
 
 def test_pdp_receives_claims_of_python_types(clients: dict[str, Env], checks: Env, identity: IdentityServer) -> None:

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from unittest import mock
 
 import pytest
-from entry_points import DENIED, SECRET, Call, Env, Wrapped, outcome, send
+from entry_points import DENIED, OPEN, SECRET, Call, Env, Wrapped, outcome, send
 from identity import IdentityServer, Json
 from test_entry_points import ADMINS
 from test_python import last_event, read
@@ -54,12 +54,12 @@ def reads(server: DevServer) -> int:
         (LOGIN, "#username?version=1", "app"),
         (LOGIN, "?version=1#username", "app"),
         (LOGIN, "#read%20only", "yes"),
-        ({"value": "only"}, "#username", "only"),
+        ({"password": "canary"}, "#username", "FRAGMENT_NOT_FOUND"),
         ({}, "#username", "FRAGMENT_NOT_FOUND"),
     ],
 )
 def test_own_strategy_yields_the_named_key(server: DevServer, found: Json, suffix: str, expected: str) -> None:
-    service = VaultService(strategies={"openbao": returning(found)}, env=server.env)
+    service = VaultService(strategies={"openbao": returning(found)}, env=server.env | OPEN)
     assert read(service, uri=f"openbao+kv2://secret/app{suffix}") == expected
 
 
@@ -94,7 +94,7 @@ def test_uri_must_pass_the_mounts_of_client_and_env(
     server: DevServer, own: str, listed: str, caplog: pytest.LogCaptureFixture
 ) -> None:
     client = AsyncClient.from_env(server.env, allowed_mounts=own.split(","))
-    both = {"client": client, "env": {"TENANT_ALLOWED_MOUNTS": listed}}
+    both = {"client": client, "env": OPEN | {"TENANT_ALLOWED_MOUNTS": listed}}
     for strategies in (None, {"openbao": OpenBaoVaultStrategy(client)}, {"openbao": Wrapped(client)}):
         assert read(VaultService(strategies=strategies, **both)) == MISMATCH
     assert outcome(RotationController(**both).rotate_kvv2(SECRET, "new")) == MISMATCH
@@ -111,14 +111,15 @@ def test_mount_that_only_env_lacks_names_its_variable(server: DevServer) -> None
 
 def test_mounts_of_env_limit_other_providers(server: DevServer) -> None:
     client = AsyncClient.from_env(server.env, allowed_mounts=["azure:one", "azure:two"])
-    service = VaultService(strategies={"azure": returning(LOGIN)}, client=client, env={"TENANT_ALLOWED_MOUNTS": "azure:one"})
+    env = OPEN | {"TENANT_ALLOWED_MOUNTS": "azure:one"}
+    service = VaultService(strategies={"azure": returning(LOGIN)}, client=client, env=env)
     assert [read(service, uri=f"azure://{it}/app#password") for it in ("one", "two")] == ["canary", MISMATCH]
 
 
 def test_mounts_in_code_override_the_process_and_the_apis_env(server: DevServer) -> None:
-    os.environ.update(server.env, TENANT_ALLOWED_MOUNTS="other")
+    os.environ.update(server.env | OPEN, TENANT_ALLOWED_MOUNTS="other")
     client = AsyncClient.from_env(allowed_mounts=["secret"])
-    assert {read(VaultService(client=client, env=env)) for env in (None, os.environ, {})} == {"stored"}
+    assert {read(VaultService(client=client, env=env)) for env in (None, os.environ, OPEN)} == {"stored"}
     assert read(SecretsApi.from_env({**os.environ}, allowed_mounts=["secret"])) == "stored"
 
 
@@ -139,7 +140,7 @@ def test_new_caller_of_strategies_gets_a_stale_value_in_an_outage(server: DevSer
 
 
 def test_api_and_plain_service_keep_a_partition_per_caller(server: DevServer, identity: IdentityServer) -> None:
-    os.environ.update(SECRETS_API_REQUIRE_AUTH="true", OIDC_ISSUER=identity.url)
+    os.environ.update(OIDC_ISSUER=identity.url, TENANT_SALT="0123456789abcdef")
     set_shared_client(AsyncClient.from_env(server.env, **CACHE))
     assert read(VaultService(strategies={"openbao": OpenBaoVaultStrategy()}), identity.claims("first")) == "stored"
     api = SecretsApi.from_env()

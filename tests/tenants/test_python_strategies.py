@@ -10,7 +10,7 @@ from pathlib import Path
 from unittest import mock
 
 import pytest
-from entry_points import DENIED, Call, Env, send
+from entry_points import DENIED, SECRET, Call, Env, outcome, send
 from identity import IdentityServer, Json
 from test_entry_points import ADMINS
 from test_python import REFUSED, last_event, read
@@ -19,6 +19,7 @@ from baokit import AsyncClient, BaokitError
 from baokit.asgi import SecretsApi
 from baokit.crudservice import (
     OpenBaoVaultStrategy,
+    RotationController,
     SecretPolicyService,
     VaultAuthenticationError,
     VaultOperationError,
@@ -142,32 +143,99 @@ def test_invalid_addition_is_refused_and_breaks_no_read(name: str, strategy: Tab
     assert read(service) == "acme"
 
 
-def test_attribute_of_a_subclass_selects_no_provider() -> None:
-    class Own(VaultService):
+ARGUMENTS = {
+    "client": AsyncClient.from_env,
+    "env": dict,
+    "strategies": lambda env: {"openbao": OpenBaoVaultStrategy(AsyncClient.from_env(env))},
+}
+
+
+def with_attribute(base: type, name: str, value: object) -> Json:
+    """Returns an object of `base` for each way to set its attribute `name`."""
+
+    class Before(base):
         def __init__(self) -> None:
+            setattr(self, name, value)
             super().__init__()
-            self.strategies = {"db": Table("unused")}
 
-    assert [read(Own()), read(Own(), uri=ROW)] == ["acme", MISSING]
-
-
-def test_mixin_and_dataclass_keep_their_attribute() -> None:
-    class Mixin:
-        strategies = ("of the mixin",)
-
-        def __getattr__(self, name: str) -> str:
-            return name
-
-    class Mixed(VaultService, Mixin):
+    class Late(base):
         pass
 
     @dataclass
-    class Fields(VaultService):
-        strategies: str
-        name: str
+    class Fields(base):
+        __annotations__ = {name: object, "label": str}
 
-    assert (Mixed().strategies, Mixed().other, Fields("field", "name").strategies) == (("of the mixin",), "other", "field")
-    assert not hasattr(VaultService(), "other")
+        def __post_init__(self) -> None:
+            super().__init__()
+
+    assigned, late, mixin = base(), Late(), type("Mixin", (), {name: value})
+    setattr(assigned, name, value)
+    setattr(Late, name, value)
+    return {
+        "assigned": assigned,
+        "before the constructor": Before(),
+        "class attribute": type("Own", (base,), {name: value})(),
+        "assigned to the class": late,
+        "first mixin": type("Own", (mixin, base), {})(),
+        "last mixin": type("Own", (base, mixin), {})(),
+        "property": type("Own", (base,), {name: property(lambda _: value)})(),
+        "dataclass": Fields(value, "label"),
+    }
+
+
+@pytest.mark.parametrize("name", ARGUMENTS)
+def test_assigning_does_what_passing_does(tenants: dict[str, Env], name: str) -> None:
+    value = ARGUMENTS[name](tenants["globex"])
+    passed = VaultService(**{name: value})
+    assert read(passed) == "globex"
+    for way, service in with_attribute(VaultService, name, value).items():
+        assert [read(service), read(service, uri=FILE)] == ["globex", read(passed, uri=FILE)], way
+
+
+@pytest.mark.parametrize("name", ["client", "env"])
+def test_assignment_selects_the_tenant_of_a_rotation_and_a_decision(
+    tenants: dict[str, Env], name: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    value = ARGUMENTS[name](tenants["globex"])
+    for way, rotation in with_attribute(RotationController, name, value).items():
+        assert (outcome(rotation.rotate_kvv2(SECRET, "globex")), last_event(caplog)["tenant_id"]) == ("rotated", "globex"), way
+    for way, policy in with_attribute(SecretPolicyService, name, value).items():
+        asyncio.run(policy.authorize_use(SECRET))
+        assert last_event(caplog)["tenant_id"] == "globex", way
+
+
+def test_client_of_a_strategy_can_be_assigned(tenants: dict[str, Env]) -> None:
+    for way, strategy in with_attribute(OpenBaoVaultStrategy, "client", AsyncClient.from_env(tenants["globex"])).items():
+        assert asyncio.run(strategy.get_credentials(SECRET)) == {"token": "globex"}, way
+        assert read(VaultService(strategies={"openbao": strategy})) == "globex", way
+
+
+@pytest.mark.parametrize("name", ARGUMENTS)
+def test_argument_replaces_a_class_attribute_and_survives_a_patch(tenants: dict[str, Env], name: str) -> None:
+    acme, globex = (ARGUMENTS[name](env) for env in tenants.values())
+    service = type("Own", (VaultService,), {name: acme})(**{name: globex})
+    with mock.patch.object(service, name, acme):
+        assert read(service) == "acme"
+    assert read(service) == "globex"
+
+
+def test_assigned_env_is_a_read_only_copy(tenants: dict[str, Env]) -> None:
+    class Own(VaultService):
+        env = None
+
+    env, service = dict(tenants["globex"]), Own()
+    service.env = env
+    env.update(tenants["acme"])
+    with pytest.raises(TypeError):
+        service.env["TENANT_ID"] = "acme"
+    assert (read(service), "root" in repr(service.env)) == ("globex", False)
+
+
+def test_addition_reaches_no_other_object_of_the_class() -> None:
+    shared = {"azure": Table("shared")}
+    own = type("Own", (VaultService,), {"strategies": shared})
+    own().strategies["db"] = Table("row")
+    assert list(own().strategies) == list(shared) == ["azure"]
 
 
 def test_subclass_without_the_constructor_gets_no_built_in_provider() -> None:
@@ -179,8 +247,12 @@ def test_subclass_without_the_constructor_gets_no_built_in_provider() -> None:
         def __init__(self) -> None:
             self.strategies = {"db": Table("row")}
 
-    assert read(Private(), uri=ROW) == "row"
-    for service, error in ((Private(), VaultOperationError), (Public(), AttributeError)):
+    class Neither(VaultService):
+        def __init__(self) -> None:
+            pass
+
+    assert read(Private(), uri=ROW) == read(Public(), uri=ROW) == "row"
+    for service, error in ((Private(), VaultOperationError), (Public(), VaultOperationError), (Neither(), AttributeError)):
         with pytest.raises(error):
             asyncio.run(service.get_credentials(FILE))
 

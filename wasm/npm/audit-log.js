@@ -1,6 +1,6 @@
 // Passes one service's audit events to the application's function, and tracks whether that function is failing.
 //
-// Requests don't await the function's promises, so a rejection arrives after the module has recorded the event.
+// The module doesn't await the function's promises, so a rejection arrives after it has recorded the event.
 
 import { monotonic } from "./clock.js";
 import { warn } from "./host.js";
@@ -43,6 +43,16 @@ export class AuditLog {
     } catch {
       this.#uncounted += 1;
     }
+  }
+
+  /**
+   * Waits for a request's events. One that takes longer than `timeout` counts as a failure, since a Worker may lose it.
+   * @param {Pending} pending @param {number} timeout In milliseconds.
+   */
+  async wait(pending, timeout) {
+    if (pending.length === 0 || (await waitAtMost(timeout, Promise.all(pending)))) return;
+    this.#uncounted += 1;
+    warn("an audit event may be lost, because the audit function took longer than OPENBAO_TIMEOUT: check its destination");
   }
 
   isFailing() {
@@ -116,13 +126,13 @@ export class AuditLog {
   }
 }
 
-/** @param {number} milliseconds @param {Promise<void>} work @returns {Promise<void>} */
+/** Returns `true` if `work` finished in time. @param {number} milliseconds @param {Promise<unknown>} work @returns {Promise<boolean>} */
 function waitAtMost(milliseconds, work) {
   return new Promise((resolve) => {
-    const timer = setTimeout(resolve, milliseconds);
+    const timer = setTimeout(() => resolve(false), milliseconds);
     work.then(() => {
       clearTimeout(timer);
-      resolve();
+      resolve(true);
     });
   });
 }

@@ -262,7 +262,6 @@ class Kv2 {
   undelete(path, versions, options) { return this.#run("undelete", path, versions, options); }
   destroy(path, versions, options) { return this.#run("destroy", path, versions, options); }
   destroySecret(path, options) { return this.#run("destroySecret", path, options); }
-  deleteKey(path, options) { return this.#run("deleteKey", path, options); }
   versions(path, options) { return this.#run("versions", path, options); }
   metadata(path, options) { return this.#run("metadata", path, options); }
   writeMetadata(path, change, options) { return this.#run("writeMetadata", path, change, options); }

@@ -72,7 +72,7 @@ export interface SecretsApiOptions extends Pick<Options, "headers" | "timeout" |
   dpopKey?: { publicKey: CryptoKey; privateKey: CryptoKey } | undefined;
 }
 
-/** A misspelled option, or an option of another call, throws a `TypeError`. Any other unknown option is logged once. */
+/** An option that the call doesn't take throws a `TypeError`. */
 export interface CallOptions {
   /** Aborting the signal ends the request, and the call rejects with the signal's reason. */
   signal?: AbortSignal | null | undefined;
@@ -108,7 +108,7 @@ export interface RotationOptions {
   length?: Whole | null | undefined;
   /** The characters to choose from; letters and digits by default. */
   alphabet?: string | null | undefined;
-  /** Refuses to create a missing key. */
+  /** By default, the key or secret must exist and keep its shape. `false` checks neither. */
   mustExist?: boolean | null | undefined;
   /** Resumes the rotation that was begun under this id. Say again what it rotates to. */
   operationId?: string | null | undefined;

@@ -39,8 +39,8 @@ export function createPool(pg, kept, config = {}) {
       const error = new Error("no valid database credential");
       rejections.set(error, undefined);
       return { error };
-    } catch (/** @type {any} */ error) {
-      return { error: error?.code === "WRONG_TYPE" ? mistake(error.message) : error };
+    } catch (error) {
+      return { error };
     }
   }
 

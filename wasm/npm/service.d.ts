@@ -30,10 +30,10 @@ export interface AuditEvent {
   secret_ref?: string;
   /** How many versions the request named, if `kv_version` lists only the first 100. */
   kv_version_count?: number;
-  /** A random ID of the enforcer that recorded the event. Every event has it. */
-  source_id?: string;
-  /** The number of the event within its source, from 1. Every event has it, and a gap means that one was lost. */
-  sequence?: number;
+  /** A random ID of the enforcer that recorded the event. */
+  source_id: string;
+  /** The number of the event within its source, from 1. A gap means that one was lost. */
+  sequence: number;
   [field: string]: unknown;
 }
 
@@ -41,8 +41,8 @@ export interface AuditEvent {
 export interface ServiceOptions extends LoginFunctions {
   /**
    * Called with each audit event. By default, events are written to `console.log` as lines of JSON. The request waits
-   * for this function to return, but doesn't await a promise that it returns: `fetch` passes that to its context's
-   * `waitUntil`. An exception or a rejection counts in `audit_sink_failed_total`. With `AUDIT_REQUIRED`, requests then
+   * for this function to return. If it returns a promise, `fetch` passes that to its context's `waitUntil`, and `read`
+   * awaits it. An exception or a rejection counts in `audit_sink_failed_total`. With `AUDIT_REQUIRED`, requests then
    * fail until a later call succeeds, and `/readyz` calls this function with the failed event again.
    */
   audit?: ((event: AuditEvent) => void) | undefined;
@@ -54,7 +54,10 @@ export interface ServiceOptions extends LoginFunctions {
   transport?: "node" | null | undefined;
 }
 
-/** The Secrets API. `export default new SecretsApi()` serves it on Workers, Deno and Bun. */
+/**
+ * The Secrets API. `export default new SecretsApi()` serves it on Workers, Deno and Bun. Its settings need `OIDC_ISSUER`
+ * or, for development, `SECRETS_API_REQUIRE_AUTH=false`.
+ */
 export class SecretsApi {
   constructor(options?: ServiceOptions);
   /**
@@ -67,7 +70,7 @@ export class SecretsApi {
   /**
    * Reads a secret on behalf of the request's sender, with the same checks as the built-in endpoints. Use it in your
    * own endpoints. If access is denied, rejects with a `BaokitError` whose `httpStatus` is the status to respond with.
-   * It has no context, so on Workers an async `audit` function must call `waitUntil` itself.
+   * It awaits an async `audit` function for up to `OPENBAO_TIMEOUT`. A rejection is counted, and doesn't fail the read.
    */
   read(uri: string | SecretUri, request: Request, env?: Environment): Promise<SecretValue>;
 }

@@ -58,8 +58,18 @@ export class SecretsApi {
    * @param {string | SecretUri} uri @param {Request} request @param {any} [given] @returns {Promise<Value>}
    */
   read(uri, request, given) {
-    /** @type {(service: Service, peer?: string) => Promise<Value>} */
-    const read = (service, peer) => service.read(address(uri), request.method, new URL(request.url).pathname, [...request.headers], peer);
+    /** @type {(service: Service, peer: string | undefined, auditLog: AuditLog) => Promise<Value>} */
+    const read = async (service, peer, auditLog) => {
+      /** @type {Pending} */
+      const pending = [];
+      const timeout = service.timeout();
+      try {
+        return await service.read(address(uri), request.method, new URL(request.url).pathname, [...request.headers], peer, pending);
+      } finally {
+        // There is no context for `waitUntil`, and Workers cancel an async audit function after the response.
+        await auditLog.wait(pending, timeout);
+      }
+    };
     return operate(() => this.#tenants.use(request, given, read));
   }
 

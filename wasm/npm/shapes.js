@@ -292,7 +292,8 @@ export const word = field(string);
 export const pem = field(pemText);
 export const words = (options, name) => field(strings)(options, name) ?? [];
 export const seconds = field(time);
-export const flag = (options, name) => field(boolean)(options, name) ?? false;
+export const optionalFlag = field(boolean);
+export const flag = (options, name) => optionalFlag(options, name) ?? false;
 
 /**
  * A value as JSON. What JSON would leave out or change is refused: it would be lost unnoticed. Core refuses more than

@@ -1,10 +1,10 @@
-// Makes `next.password` and `${next.expose()}` throw in the steps of `rotateApplied`. Otherwise `apply` would set the password
+// Makes `${next.password}` and `${next.expose()}` throw in the steps of `rotateApplied`. Otherwise `apply` would set the password
 // `undefined` or `[object Object]`, and a `test` with the same mistake would pass.
 
 /** The length of a generated value, unless the rotation sets one. */
 const DEFAULT_LENGTH = 32;
 
-/** Guards the arguments of one rotation's steps. Only rotated keys throw: a step that logs `next.user` is harmless. */
+/** Guards the arguments of one rotation's steps. Only rotated keys are guarded: a step that logs `next.user` is harmless. */
 export class StepGuard {
   #uri;
   #length;
@@ -51,10 +51,11 @@ export class StepGuard {
 
 /** @param {any} secret @param {Set<string>} keys */
 function guard(secret, keys) {
-  const get = refuse("a step's argument is a wrapped secret: read its keys from the result of expose()");
+  // pino's `redact` reads, replaces and restores or deletes the keys of what a step logs. None of that may throw, or a log
+  // line would make `undo` fail.
+  const property = { get: unusableValue, set() {}, configurable: true };
   for (const key of keys) {
-    // `await` reads `then`.
-    if (!(key in secret) && key !== "then") Object.defineProperty(secret, key, { get });
+    if (!(key in secret)) Object.defineProperty(secret, key, property);
   }
   const expose = secret.expose.bind(secret);
   // Node's `Headers` also copies properties that aren't enumerable, and rejects source code with line breaks as a value.
@@ -67,6 +68,12 @@ function guard(secret, keys) {
     return Object.hasOwn(content, "toString") ? content : Object.defineProperty(content, "toString", refusal);
   };
   Object.defineProperty(secret, "expose", { value: exposeGuarded, configurable: true, writable: true });
+}
+
+/** Returns a value that throws when it is formatted. Each is a new object, so a `test` that compares two of them fails. */
+function unusableValue() {
+  const fail = refuse("a step's argument is a wrapped secret: read its keys from the result of expose()");
+  return { toString: fail, toJSON: fail, [Symbol.toPrimitive]: fail };
 }
 
 /** @param {string} advice */

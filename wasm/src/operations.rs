@@ -14,7 +14,7 @@ use crate::results::{ToJs, js_result, record};
 use crate::shapes::{
     CallOptions, CasOptions, ConfigFields, CopyOptions, DeleteOptions, IncrementOptions, JsonArg, MetadataFields,
     Numbers, Path, PinOptions, Prefix, ReadOptions, RotateOptions, RotationOptions, SubkeysOptions, Text, Uri, Uris,
-    copy_options, flag, number, numbers, read_options, time, word,
+    copy_options, number, numbers, optional_flag, read_options, time, word,
 };
 use crate::steps::{ForeignSteps, Steps};
 
@@ -75,7 +75,10 @@ impl Client {
         if let Some(period) = time(options, "ifOlderThan")? {
             rotation = rotation.if_older_than(period);
         }
-        Ok(RawRotation(if flag(options, "mustExist")? { rotation.must_exist() } else { rotation }))
+        if optional_flag(options, "mustExist")? == Some(false) {
+            rotation = rotation.or_create();
+        }
+        Ok(RawRotation(rotation))
     }
 
     /// Executes a rotation. It creates exactly one new version, no matter how often it is interrupted and resumed. With
@@ -111,14 +114,20 @@ impl Client {
         self.run(options, |core| async move { js_result(core.patch_with(uri, changes, write_options).await) })
     }
 
-    /// Replaces a value. Fails with `CAS_CONFLICT` if another writer changed the secret concurrently. With `mustExist`,
-    /// a missing key is not created, and the error suggests the closest existing one.
+    /// Replaces a value. Fails with `CAS_CONFLICT` if another writer changed the secret concurrently.
+    ///
+    /// The key or secret must exist and keep its shape, unless `mustExist` is `false`. A Secrets API checks neither, and
+    /// there `mustExist: true` fails with `NOT_SUPPORTED`.
     #[wasm_bindgen(unchecked_return_type = "Promise<Change>")]
     pub fn rotate(&self, uri: &Uri, value: &JsonArg, options: Option<RotateOptions>) -> Promise {
-        let must_exist = flag(options.as_deref(), "mustExist")?;
+        let must_exist = optional_flag(options.as_deref(), "mustExist")?;
         let (uri, value) = (uri.text()?, value.secret()?);
         self.run(options, |core| async move {
-            js_result(if must_exist { core.rotate_existing(uri, value).await } else { core.rotate(uri, value).await })
+            js_result(match must_exist {
+                None => core.rotate(uri, value).await,
+                Some(true) => core.rotate_existing(uri, value).await,
+                Some(false) => core.rotate_or_create(uri, value).await,
+            })
         })
     }
 
@@ -188,7 +197,8 @@ impl Client {
         self.run(options, |core| async move { js_result(core.copy_with(from, to, copy_options).await) })
     }
 
-    /// Copies a secret like `copy`, then soft-deletes the copied versions at the source.
+    /// Copies a secret like `copy`, then soft-deletes the copied versions at the source. If the destination keeps fewer
+    /// versions than were copied, it fails and leaves the source unchanged.
     #[wasm_bindgen(js_name = "move", unchecked_return_type = "Promise<Copied>")]
     pub fn move_to(&self, from: &Uri, to: &Uri, options: Option<CopyOptions>) -> Promise {
         let copy_options = copy_options(options.as_deref())?;
@@ -400,14 +410,7 @@ impl Kv2 {
     #[wasm_bindgen(js_name = destroySecret, unchecked_return_type = "Promise<void>")]
     pub fn destroy_secret(&self, path: &Path, options: Option<CallOptions>) -> Promise {
         let path = path.text()?;
-        self.run(options, |core, mount| async move { js_result(core.kv2_delete_key(&mount, &path).await) })
-    }
-
-    /// The earlier name of `destroySecret`. It deletes the whole secret, not one key.
-    #[wasm_bindgen(js_name = deleteKey, unchecked_return_type = "Promise<void>")]
-    pub fn delete_key(&self, path: &Path, options: Option<CallOptions>) -> Promise {
-        let path = path.text()?;
-        self.run(options, |core, mount| async move { js_result(core.kv2_delete_key(&mount, &path).await) })
+        self.run(options, |core, mount| async move { js_result(core.kv2_destroy_secret(&mount, &path).await) })
     }
 
     /// Reads the metadata of a secret: its versions, settings and `customMetadata`.

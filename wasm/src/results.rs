@@ -84,7 +84,7 @@ impl ToJs for String {
     }
 }
 
-/// One item of a batch, in the form that `Promise.allSettled` uses. A bare error would be truthy, like a valid signature.
+/// One item of a batch, in the form that `Promise.allSettled` uses.
 impl<T: ToJs> ToJs for Result<T> {
     fn to_js(&self) -> Result<JsValue, JsValue> {
         Ok(match self {

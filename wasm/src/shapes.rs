@@ -96,6 +96,8 @@ extern "C" {
     pub fn signal(options: &JsValue) -> Result<JsValue, JsValue>;
     #[wasm_bindgen(catch)]
     pub fn flag(options: Option<&JsValue>, name: &str) -> Result<bool, JsValue>;
+    #[wasm_bindgen(catch, js_name = optionalFlag)]
+    pub fn optional_flag(options: Option<&JsValue>, name: &str) -> Result<Option<bool>, JsValue>;
     #[wasm_bindgen(catch)]
     pub fn word(options: Option<&JsValue>, name: &str) -> Result<Option<String>, JsValue>;
     #[wasm_bindgen(catch)]

@@ -227,11 +227,11 @@ impl Transit {
         self.run(options, async move |key| js_result(key.sign_batch(&inputs).await))
     }
 
-    /// Verifies several pairs of input and signature.
-    #[wasm_bindgen(js_name = verifyBatch, unchecked_return_type = "Promise<Settled<boolean>[]>")]
+    /// Verifies several pairs of input and signature. An item that OpenBao rejects, such as a malformed one, is `false`.
+    #[wasm_bindgen(js_name = verifyBatch, unchecked_return_type = "Promise<boolean[]>")]
     pub fn verify_batch(&self, pairs: &SignedList, options: Option<BatchOptions>) -> Promise {
         let pairs = pairs.list("each signature")?;
-        self.run(options, async move |key| js_result(key.verify_batch(&pairs).await))
+        self.run(options, async move |key| js_result(key.verify_batch(&pairs).await.map(validities)))
     }
 
     /// Computes the HMACs of several inputs.
@@ -241,10 +241,15 @@ impl Transit {
         self.run(options, async move |key| js_result(key.hmac_batch(&inputs).await))
     }
 
-    /// Verifies several pairs of input and HMAC.
-    #[wasm_bindgen(js_name = verifyHmacBatch, unchecked_return_type = "Promise<Settled<boolean>[]>")]
+    /// Verifies several pairs of input and HMAC. An item that OpenBao rejects, such as a malformed one, is `false`.
+    #[wasm_bindgen(js_name = verifyHmacBatch, unchecked_return_type = "Promise<boolean[]>")]
     pub fn verify_hmac_batch(&self, pairs: &SignedList, options: Option<CallOptions>) -> Promise {
         let pairs = pairs.list("each HMAC")?;
-        self.run(options, async move |key| js_result(key.verify_hmac_batch(&pairs).await))
+        self.run(options, async move |key| js_result(key.verify_hmac_batch(&pairs).await.map(validities)))
     }
+}
+
+/// Converts the results of a verification to booleans. Any object is truthy, so `every(Boolean)` would accept it.
+fn validities(results: Vec<Result<bool>>) -> Vec<bool> {
+    results.into_iter().map(|result| result.unwrap_or(false)).collect()
 }

@@ -1,6 +1,5 @@
 // A Worker whose Secrets API posts its audit events to `COLLECTOR`; audit-workerd.test.mjs drives it over HTTP.
 
-import { waitUntil } from "cloudflare:workers";
 import { SecretsApi } from "baokit/service";
 import { DevServer } from "baokit/testing";
 
@@ -14,16 +13,8 @@ async function store(event) {
   if (!response.ok) throw new Error(`the collector responded with ${response.status}`);
 }
 
-/** The audit function that the guide recommends for `read`. */
-function storeAndWait(event) {
-  const stored = store(event);
-  waitUntil(stored);
-  return stored;
-}
-
 const send = (url, init) => server.fetch(url, init);
 const api = new SecretsApi({ fetch: send, audit: store });
-const reader = new SecretsApi({ fetch: send, audit: storeAndWait });
 
 export default {
   fetch(request, { COLLECTOR, ...settings }, context) {
@@ -31,6 +22,6 @@ export default {
     collector = COLLECTOR;
     const env = { ...server.env, ...settings };
     if (!request.url.endsWith("/own")) return api.fetch(request, env, context);
-    return reader.read("openbao+kv2://secret/missing", request, env).catch(({ httpStatus }) => new Response(null, { status: httpStatus }));
+    return api.read("openbao+kv2://secret/missing", request, env).catch(({ httpStatus }) => new Response(null, { status: httpStatus }));
   },
 };

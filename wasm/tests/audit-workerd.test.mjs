@@ -24,7 +24,7 @@ async function start(t, settings) {
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
   t.after(() => server.close().closeAllConnections());
-  const variables = { ENVIRONMENT: "dev", COLLECTOR: `http://127.0.0.1:${server.address().port}`, ...settings };
+  const variables = { SECRETS_API_REQUIRE_AUTH: "false", COLLECTOR: `http://127.0.0.1:${server.address().port}`, ...settings };
   const workerd = await serveWorker("audit-worker.mjs", { variables });
   t.after(workerd.stop);
   const send = (path, init) => fetch(`${workerd.url}${path}`, { ...init, signal: AbortSignal.timeout(20_000) });
@@ -70,12 +70,12 @@ for (const route of ["requests", "/readyz"]) {
   });
 }
 
-test("on workerd, read follows an audit function that calls waitUntil itself", async (t) => {
-  const { collector, status } = await start(t, { AUDIT_REQUIRED: "true" });
-  assert.equal(await status("/own"), 404);
-  await eventually(() => collector.events.length, 1);
+test("on workerd, read stores its event before it returns, and counts a rejection", async (t) => {
+  const { collector, status, failures } = await start(t, { AUDIT_REQUIRED: "true" });
+  assert.deepEqual([await status("/own"), collector.events.length], [404, 1]);
   collector.isFull = true;
-  await eventually(() => status("/own"), 503);
+  assert.deepEqual([await status("/own"), await failures(), await status("/own")], [404, 1, 503]);
   collector.isFull = false;
-  await eventually(() => status("/own"), 404);
+  // The event of the rejected read shows that the function works again.
+  assert.deepEqual([await status("/own"), await status("/own")], [503, 404]);
 });

@@ -16,7 +16,7 @@ function start(audit) {
   const server = new DevServer();
   const api = new SecretsApi({ fetch: server.fetch, audit });
   const connect = (settings, context) => {
-    const env = { ...server.env, ENVIRONMENT: "dev", ...settings };
+    const env = { ...server.env, SECRETS_API_REQUIRE_AUTH: "false", ...settings };
     const send = async (path, init) => {
       const response = await api.fetch(new Request(`http://api.example${path}`, init), env, context);
       await nextTurn();
@@ -126,6 +126,33 @@ test("without AUDIT_REQUIRED, a rejected audit promise is only counted and logge
   assert.deepEqual([await service.write(), await service.write(), await service.ready()], [200, 200, 200]);
   assert.deepEqual([await service.failures(), disk.attempts], [2, 2]);
   assert.equal(warn.mock.calls.filter(({ arguments: [text] }) => text.includes("an audit event was lost")).length, 2);
+});
+
+test("read awaits the audit function, also for a failed read", async () => {
+  const { calls, audit } = manualAudit();
+  const service = start(audit)();
+  const read = service.read().catch(({ code }) => code);
+  while (calls.length === 0) await nextTurn();
+  assert.equal(await Promise.race([read, sleep(50, "pending")]), "pending");
+  calls[0].resolve();
+  assert.equal(await read, "SECRET_NOT_FOUND");
+  assert.equal(await service.failures(), 0);
+});
+
+test("a rejected audit promise is counted before read returns its value", async () => {
+  const service = start(({ event }) => (event === "SECRET_PERMIT" ? sleep(50).then(() => assert.fail("full")) : undefined))();
+  await service.write();
+  assert.equal((await service.read()).exposeString(), "a");
+  assert.equal(await service.failures(), 1);
+});
+
+test("read stops waiting for the audit function at the client's timeout, and counts that", async (t) => {
+  const warn = t.mock.method(console, "warn");
+  const service = start(manualAudit().audit)({ OPENBAO_TIMEOUT: "1" });
+  await service.write();
+  assert.equal((await service.read()).exposeString(), "a");
+  assert.equal(await service.failures(), 1);
+  assert.match(warn.mock.calls.at(-1).arguments[0], /took longer than OPENBAO_TIMEOUT/);
 });
 
 test("an audit function that throws is counted once for each event", async () => {

@@ -42,7 +42,7 @@ test("the stack of an error includes the caller", async () => {
     () => client.read(URI), () => client.read(7), () => client.write(URI, { a: [[[[[[undefined]]]]]] }), () => client.kv2("secret").read("none"),
     () => client.sys().appRole("none").role("app"), () => client.send("GET", "secret/data/none"), () => client.rotateWith(URI),
     () => client.watch(`${URI}#key`).next(), () => client.list("openbao+kv2://other/"), () => connect({ timeout: -1 }),
-    () => api.read(URI, new Request("http://localhost/"), { ...new DevServer().env, ENVIRONMENT: "dev" }),
+    () => api.read(URI, new Request("http://localhost/"), { ...new DevServer().env, SECRETS_API_REQUIRE_AUTH: "false" }),
   ];
   for (const call of calls) {
     const loadConfiguration = () => call();
@@ -66,7 +66,7 @@ test("a token function's exception is the cause of each pending call's error", a
   const token = async () => Promise.reject(thrown);
   const client = connect({ token });
   const api = new SecretsApi({ token, fetch: new DevServer().fetch, audit() {} });
-  const env = { OPENBAO_URL: URL, TENANT_ALLOWED_MOUNTS: "secret", ENVIRONMENT: "dev" };
+  const env = { OPENBAO_URL: URL, TENANT_ALLOWED_MOUNTS: "secret", SECRETS_API_REQUIRE_AUTH: "false" };
   const calls = [() => client.read(URI), () => client.kv2("secret").list(), () => api.read(URI, new Request("http://localhost/"), env)];
   for (const error of await Promise.all(calls.map(failure))) {
     assert.equal(error.code, "LOCAL_IO");
@@ -86,7 +86,7 @@ test("messages spell options in camelCase, and leave paths and keys unchanged", 
     [() => client.kv2("secret").writeMetadata("a", { customMetadata: { a: null } }), /a key of customMetadata/],
     [() => client.request("POST", "sys/mounts/secret", { type: "kv" }), /according to serverMessages\(\)$/],
     [() => client.read("openbao+kv2://secret/role_id"), /role_id/],
-    [() => client.rotate(`${URI}#role_ids`, "b", { mustExist: true }), /role_id\b/],
+    [() => client.rotate(`${URI}#role_ids`, "b"), /role_id\b/],
   ];
   for (const [call, expected] of cases) assert.match((await failure(call)).message, expected);
   assert.match((await failure(() => connect({ allowedMounts: [] }).read(URI))).advice, /allowedMounts/);

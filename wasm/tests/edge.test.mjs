@@ -13,6 +13,7 @@ import { issuer, makeKey, pdp, proof, thumbprint } from "./issuer.mjs";
 import { devServer, start } from "./servers.mjs";
 
 const URI = "openbao+kv2://secret/app/api";
+const SALT = { TENANT_SALT: "the salt of these tests" };
 const run = promisify(execFile);
 
 for (const tool of ["esbuild", "workerd"]) {
@@ -55,8 +56,8 @@ async function assertCallsSucceed(url, token) {
   }
 }
 
-test("rotate, value and versions succeed without authentication in dev mode", async (t) => {
-  const { url, log } = await worker(t, "secrets-api.js", { ENVIRONMENT: "dev" });
+test("rotate, value and versions succeed if authentication is explicitly off", async (t) => {
+  const { url, log } = await worker(t, "secrets-api.js", { SECRETS_API_REQUIRE_AUTH: "false" });
   await assertCallsSucceed(url);
   // Simulates DNS rebinding.
   const { stdout } = await run("curl", ["-sS", "-H", "Host: evil.example", `${url}/api/secrets/value?uri=${URI}`], { timeout: 20_000 });
@@ -70,9 +71,9 @@ test("the Worker enforces authentication, scopes and PDP decisions", async (t) =
   t.after(identity.stop);
   t.after(policies.stop);
   const checks = [
-    [{ SECRETS_API_REQUIRE_AUTH: "true", OIDC_ISSUER: identity.url }, undefined, "unauthorized"],
-    [{ SECRETS_ENFORCE_SCOPES: "true" }, identity.token({ scope: "other" }), "insufficient_scope"],
-    [{ ENABLE_AUTHORIZATION: "true", PDP_URL: policies.url }, identity.token({ sub: "svc-other" }), "access_denied"],
+    [{ ...SALT, OIDC_ISSUER: identity.url }, undefined, "unauthorized"],
+    [{}, identity.token({ scope: "other" }), "insufficient_scope"],
+    [{ PDP_URL: policies.url }, identity.token({ sub: "svc-other" }), "access_denied"],
   ];
   const settings = {};
   for (const [setting, refused, error] of checks) {
@@ -93,7 +94,7 @@ test("Workers share DPoP replay state, and concurrent requests succeed", async (
   await root.write(URI, { token: "one" });
   const settings = {
     OPENBAO_URL: server.url, OPENBAO_TOKEN: "root", TENANT_ALLOWED_MOUNTS: "secret", SECRETS_STORE: "openbao+kv2://pep/state",
-    SECRETS_API_REQUIRE_AUTH: "true", OIDC_ISSUER: identity.url, SECRETS_PUBLIC_URL: "https://api.example",
+    ...SALT, OIDC_ISSUER: identity.url, SECRETS_PUBLIC_URL: "https://api.example",
   };
   const workers = [await worker(t, "secrets-api.js", settings), await worker(t, "secrets-api.js", settings)];
   const key = makeKey("ES256");
@@ -120,7 +121,7 @@ test("a Worker without a shared store rejects a proof from before its start", as
   const sign = () => ({ authorization: `DPoP ${token}`, dpop: proof(key, "GET", "https://api.example/api/secrets/value", token) });
   const early = sign();
   await sleep(1000);
-  const settings = { SECRETS_API_REQUIRE_AUTH: "true", OIDC_ISSUER: identity.url, SECRETS_PUBLIC_URL: "https://api.example" };
+  const settings = { ...SALT, OIDC_ISSUER: identity.url, SECRETS_PUBLIC_URL: "https://api.example" };
   const { url } = await worker(t, "secrets-api.js", settings);
   const read = async (headers) => (await (await fetch(`${url}/api/secrets/value?uri=${URI}/missing`, { headers })).json()).code;
   assert.equal(await read(early), "DPOP_PROOF_REPLAYED");
@@ -128,9 +129,9 @@ test("a Worker without a shared store rejects a proof from before its start", as
 });
 
 test("a Worker without authentication settings rejects all requests", async (t) => {
-  const { url, log } = await worker(t, "secrets-api.js", {});
+  const { url, log } = await worker(t, "secrets-api.js", { ENVIRONMENT: "dev" });
   assert.equal((await fetch(`${url}/healthz`)).status, 500);
-  assert.ok(log.some((line) => line.includes("SECRETS_API_REQUIRE_AUTH")), log.join("\n"));
+  assert.ok(log.some((line) => /OIDC_ISSUER.*SECRETS_API_REQUIRE_AUTH=false/.test(line)), log.join("\n"));
 });
 
 test("a Worker signs with a key that it generated", async (t) => {

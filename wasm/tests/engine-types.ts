@@ -36,8 +36,8 @@ export async function certificate(client: Client, uri: string): Promise<Certific
 
 export async function transit(client: Client, uri: string, input: Uint8Array): Promise<(Uint8Array | Code)[]> {
   const key = client.transit(uri, { context: input });
-  await key.verifyBatch([[input, await key.sign(input)]]);
-  await key.verifyHmacBatch([[input, await key.hmac(input)]]);
+  (await key.verifyBatch([[input, await key.sign(input)]])) satisfies boolean[];
+  (await key.verifyHmacBatch([[input, await key.hmac(input)]])) satisfies boolean[];
   const { plaintext }: DataKey = await key.dataKey({ bits: 512 });
   await key.encryptBatch([plaintext.expose()], { contexts: [input] });
   // @ts-expect-error: a plaintext is bytes.

@@ -57,12 +57,12 @@ export async function issuer() {
   const documents = { "/jwks": { keys: keys.map(({ alg, jwk }) => ({ ...jwk, alg, kid: alg, use: "sig" })) } };
   const { url, stop } = await serve((path) => documents[path]);
   documents["/.well-known/openid-configuration"] = { issuer: url, jwks_uri: `${url}/jwks` };
-  const token = (claims = {}, algorithm = "ES256") => {
+  const token = (claims = {}, algorithm = "ES256", typ = "at+jwt") => {
     const defaults = {
       iss: url, sub: "svc-billing", client_id: "billing", aud: "crud.secrets", iat: now(), exp: now() + 300,
       jti: randomUUID(), scope: "secrets.read secrets.rotate secrets.read_metadata",
     };
-    return signed({ typ: "at+jwt", kid: algorithm }, { ...defaults, ...claims }, keys.find(({ alg }) => alg === algorithm));
+    return signed({ typ, kid: algorithm }, { ...defaults, ...claims }, keys.find(({ alg }) => alg === algorithm));
   };
   return { url, stop, token };
 }

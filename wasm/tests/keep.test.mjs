@@ -118,7 +118,7 @@ describe("in Node", { concurrency: true, timeout: 60_000 }, () => {
     assert.throws(() => createPool(pg, kept, { connectionString: "postgres://app@127.0.0.1/app" }), /would override the kept credential/);
     assert.throws(() => createPool(pg, Promise.resolve(kept)), /await it first/);
     const pool = createPool(pg, kept);
-    await assert.rejects(pool.query("SELECT 1"), /needs the strings username and password/);
+    await assert.rejects(pool.query("SELECT 1"), { code: "WRONG_TYPE", message: /needs the strings username and password/ });
     await kept.close();
     await assert.rejects(pool.connect(), { code: "CLIENT_CLOSED" });
   });
@@ -138,7 +138,7 @@ describe("in Node", { concurrency: true, timeout: 60_000 }, () => {
   test("a Secrets API keeps its token alive if it serves leases", async () => {
     const { client: root, server, count } = await start();
     const { auth } = (await root.request("POST", "auth/token/create", { ttl: "6s", policies: ["default"] })).expose();
-    const env = { ...server.env, ENVIRONMENT: "dev", OPENBAO_TOKEN: auth.client_token, TENANT_ALLOWED_MOUNTS: MOUNTS.allowedMounts.join() };
+    const env = { ...server.env, ENVIRONMENT: "dev", SECRETS_API_REQUIRE_AUTH: "false", OPENBAO_TOKEN: auth.client_token, TENANT_ALLOWED_MOUNTS: MOUNTS.allowedMounts.join() };
     await new SecretsApi({ fetch: server.fetch, audit() {} }).fetch(new Request("http://localhost/api/secrets/audit"), env);
     for (let wait = 0; wait < 300 && count("renew-self") === 0; wait += 1) await sleep(100);
     assert(count("renew-self") > 0);

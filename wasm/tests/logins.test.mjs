@@ -127,7 +127,7 @@ test("a second credential or an unused option is an error", () => {
   assert.throws(() => new SecretsApi({ token: unused, jwt: unused }), /another login/);
 });
 
-const readThrough = async (api, env) => (await api.read(URI, new Request("http://localhost/"), { ...env, ENVIRONMENT: "dev" })).exposeString();
+const readThrough = async (api, env) => (await api.read(URI, new Request("http://localhost/"), { ...env, SECRETS_API_REQUIRE_AUTH: "false" })).exposeString();
 
 test("the Secrets API logs in with a function", async () => {
   const audit = () => {};
@@ -228,7 +228,7 @@ test("an environment that is reused for another tenant doesn't change a client's
 test("the Secrets API keeps tenants apart that differ only in their AWS credentials", async (t) => {
   const { env, logins } = await awsServer(t);
   const api = new SecretsApi({ audit() {} });
-  Object.assign(env, { ENVIRONMENT: "dev", AWS_SECRET_ACCESS_KEY: MARKER });
+  Object.assign(env, { SECRETS_API_REQUIRE_AUTH: "false", AWS_SECRET_ACCESS_KEY: MARKER });
   const readAs = (name) => api.read(URI, new Request("http://localhost/"), Object.assign(env, { AWS_ACCESS_KEY_ID: name }));
   await Promise.all(["ACME", "GLOBEX", "ACME"].map(readAs));
   assert.deepEqual(logins().map(accessKeyOf).sort(), ["ACME", "GLOBEX"]);

@@ -53,7 +53,7 @@ test("handles that are never closed share one wasm object, and transit keys hold
 
 test("client and Secrets API methods free their wasm objects", async () => {
   const api = new SecretsApi({ fetch: server.fetch, audit() {} });
-  const env = { ...server.env, ENVIRONMENT: "dev" };
+  const env = { ...server.env, ENVIRONMENT: "dev", SECRETS_API_REQUIRE_AUTH: "false" };
   await api.fetch(new Request("http://localhost/api/secrets/audit"), env);
   await client.sys().enableAuth("approle", "approle");
   const before = new Set(live);
@@ -77,6 +77,7 @@ test("client and Secrets API methods free their wasm objects", async () => {
 });
 
 test("a rotation keeps the value that it was prepared with", async () => {
+  await client.write(URI, { user: "old" });
   const value = { user: "ada" };
   const rotation = client.rotation({ value });
   value.user = "grace";

@@ -434,7 +434,7 @@ test("no method sends anything under a signal that is aborted already", async ()
       setOwner: [URI, "a"], rotateWith: [URI, undefined], search: ["openbao+kv2://secret/", "a"], copy: [URI, `${URI}2`], move: [URI, `${URI}2`],
       readMany: [[URI]], keep: [URI], lease: [URI], renewLease: [URI, "a"], revokeLease: [URI, "a"], issue: [URI, "a"],
       rotateApplied: [URI, undefined, { apply() {}, test() {}, undo() {} }] },
-    Kv2: { read: ["a"], write: ["a", {}], delete: ["a"], versions: ["a"], list: ["a"], patch: ["a", {}], undelete: ["a", [1]], destroy: ["a", [1]], deleteKey: ["a"],
+    Kv2: { read: ["a"], write: ["a", {}], delete: ["a"], versions: ["a"], list: ["a"], patch: ["a", {}], undelete: ["a", [1]], destroy: ["a", [1]],
       destroySecret: ["a"],
       metadata: ["a"], subkeys: ["a"], scan: ["a"], config: [], writeConfig: [{}], writeMetadata: ["a", {}], patchMetadata: ["a", {}], listDetailed: ["a"] },
   };
@@ -598,9 +598,9 @@ test("a recorded rotation makes one version, however often it is resumed", async
   assert.deepEqual(done, { ...rotation, oldVersion: 1, newVersion: 2, isRecorded: true, created: null });
   assert.match((await client.read(`${URI}#token`)).exposeString(), /^[0-9a-f]{40}$/);
   assert.deepEqual(await client.rotateWith(`${URI}#token`, client.rotation({ ...options, ...rotation })), done);
-  assert.equal((await client.rotateWith(URI, client.rotation({ value: { user: "ada" } }))).newVersion, 3);
+  assert.equal((await client.rotateWith(URI, client.rotation({ value: { user: "ada" }, mustExist: false }))).newVersion, 3);
   assert.deepEqual((await client.read(URI)).expose(), { user: "ada" });
-  assert.equal((await client.rotateWith(`${URI}#token`)).created, "key");
+  assert.equal((await client.rotateWith(`${URI}#token`, client.rotation({ mustExist: false }))).created, "key");
   assert.equal(await code(() => client.rotateWith(URI, client.rotation({ operationId: "unknown" }))), "INVALID_VALUE");
   assert.equal(await code(() => client.rotateWith(`${URI}#token`, client.rotation({ operationId: "unknown" }))), "ROTATION_UNKNOWN");
   assert.equal(await code(() => client.rotation({ alphabet: "a" })), "INVALID_VALUE");

@@ -25,19 +25,19 @@ test("a misplaced or misspelled option throws with a suggestion and sends nothin
   const { client, server } = start();
   const [kv2, sys] = [client.kv2("secret"), client.sys()];
   const cases = [
-    [() => client.delete(URI, { versions: [1] }), "append ?version=N to the URI, or use kv2(mount).delete(path, { versions })"],
-    [() => client.read(URI, { version: 1 }), "append ?version=N to the URI, or use kv2(mount).read(path, { version })"],
+    [() => client.delete(URI, { versions: [1] }), "append ?version=N to the URI"],
+    [() => client.read(URI, { version: 1 }), "append ?version=N to the URI"],
     [() => client.write(URI, {}, { CAS: 0 }), "did you mean cas?"],
-    [() => client.write(URI, {}, { must_exist: true }), "use client.rotate(uri, value, { mustExist })"],
+    [() => client.write(URI, {}, { must_exist: true }), "has no option must_exist: it takes cas, timeout, signal"],
     [() => client.rotate(URI, {}, { mustExists: true }), "did you mean mustExist?"],
-    [() => client.rotateWith(URI, undefined, { length: 40 }), "use client.rotation({ length })"],
+    [() => client.rotateWith(URI, undefined, { length: 40 }), "has no option length: it takes timeout, signal"],
     [() => client.rotation({ lenght: 40 }), "did you mean length?"],
     [() => client.rotation({ size: 64 }), "has no option size: it takes value, length"],
     [() => client.transit("openbao+transit://transit/a", { additionalData: new Uint8Array(1) }), "it takes context, associatedData"],
     [() => client.close({ timout: 1 }), "did you mean timeout?"],
-    [() => client.rotation({ timeout: 1 }), "sends no request"],
+    [() => client.rotation({ timeout: 1 }), "has no option timeout: it takes value, length"],
     [() => client.read(URI, { timeoutMs: 1 }), "did you mean timeout?"],
-    [() => client.read(URI, { namespace: "team" }), "use client.send(method, path, { namespace })"],
+    [() => client.read(URI, { namespace: "team" }), "has no option namespace: it takes minVersion, strong"],
     [() => client.read(URI, new AbortController().signal), "pass { signal }"],
     [() => client.watch(URI, { timeout: 1 }).next(), "AbortSignal.timeout"],
     [() => client.send("GET", "sys/health", { header: {} }), "did you mean headers?"],
@@ -45,7 +45,7 @@ test("a misplaced or misspelled option throws with a suggestion and sends nothin
     [() => kv2.write("app/api", {}, { CAS: 0 }), "did you mean cas?"],
     [() => sys.enableMount("kv", "kv", { version: 2 }), "sys.enableMount() has no option version"],
     [() => sys.raft().join("https://leader", { non_voter: true }), "did you mean nonVoter?"],
-    [() => SecretUri.parse(URI, { wildcard: true }), "use SecretPrefix.parse(text, { wildcard })"],
+    [() => SecretUri.parse(URI, { wildcard: true }), "has no option wildcard: it takes acceptLegacy"],
     [() => SecretPrefix.parse(URI, { wildCard: true }), "did you mean wildcard?"],
     [() => new DevServer({ root_token: "a" }), "did you mean rootToken?"],
     [() => new Client({ role_id: "a" }), "did you mean roleId?"],
@@ -57,8 +57,7 @@ test("a misplaced or misspelled option throws with a suggestion and sends nothin
   assert.deepEqual(server.requests, []);
 });
 
-test("each generated method accepts exactly the options that its type declares", async (t) => {
-  const warned = t.mock.method(console, "warn", () => {});
+test("each generated method accepts exactly the options that its type declares", async () => {
   const { client } = start();
   const sys = client.sys();
   const objects = { Client: client, Kv2: client.kv2("secret"), Sys: sys, Raft: sys.raft(), AppRole: sys.appRole("approle") };
@@ -75,25 +74,36 @@ test("each generated method accepts exactly the options that its type declares",
     }));
   });
   assert(methods.length > 90, `only ${methods.length} methods were found`);
-  // Unrelated calls only warn about a certificate's options.
-  const all = methods.flatMap(({ declared }) => declared).filter((option) => !certificate.includes(option));
+  const all = new Set([...methods.flatMap(({ declared }) => declared), "dryRun"]);
   for (const { label, call, declared } of methods) {
-    for (const option of new Set([...all, ...declared])) {
+    for (const option of all) {
       const { message } = await call({ [option]: 1 }).catch((error) => error);
       assert.equal(message.includes("has no option"), !declared.includes(option), `${label}, ${option}: ${message}`);
     }
   }
-  assert.equal(warned.mock.callCount(), 0);
 });
 
-test("an unknown option warns once, unless it is null or undefined", async (t) => {
-  const warned = t.mock.method(console, "warn", () => {});
+test("an unknown option throws instead of destroying or overwriting", async () => {
+  const { client, server } = start();
+  await client.write(URI, { a: 1 });
+  server.clearRequests();
+  const refusal = (message) => ({ name: "TypeError", code: "INVALID_VALUE", message });
+  await assert.rejects(client.destroy(URI, [1], { dryRun: true }), refusal("client.destroy() has no option dryRun: it takes timeout, signal"));
+  const overwrite = client.write(URI, { a: 2 }, { ifNotExists: true });
+  await assert.rejects(overwrite, refusal("client.write() has no option ifNotExists: it takes cas, timeout, signal"));
+  assert.deepEqual(server.requests, []);
+});
+
+test("an unknown option that is null or undefined counts as absent", async () => {
   const { client } = start();
-  const shared = { timeout: 30, session: "value-1", count: 1, cas: undefined, version: null };
+  const shared = { timeout: 30, cas: undefined, version: null };
   await client.write(URI, { a: 1 }, shared);
   assert.equal((await client.read(URI, shared)).version, 1);
-  assert.deepEqual(warned.mock.calls.map(({ arguments: [text] }) => text), [
-    "baokit: UNKNOWN_OPTION: client.write() ignores the option session; it takes cas, timeout, signal",
-    "baokit: UNKNOWN_OPTION: client.write() ignores the option count; it takes cas, timeout, signal",
-  ]);
+});
+
+test("destroySecret rejects a key instead of erasing the whole secret", async () => {
+  const { client } = start();
+  await client.write(URI, { a: 1, b: 2 });
+  await assert.rejects(client.kv2("secret").destroySecret("app/api", { key: "a" }), { name: "TypeError", message: /no option key/ });
+  assert.deepEqual((await client.read(URI)).expose(), { a: 1, b: 2 });
 });

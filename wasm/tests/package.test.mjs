@@ -40,7 +40,7 @@ for (const [name, source] of Object.entries(SOURCES)) {
 
 test("all entry points share the client's classes", () => {
   const { BaokitError, Client, SecretValue } = require("baokit");
-  for (const name of ["api", "sys", "init"]) assert.equal(require(`baokit/${name}`).Client, Client);
+  for (const name of ["sys", "init"]) assert.equal(require(`baokit/${name}`).Client, Client);
   assert.equal(require("baokit/service").BaokitError, BaokitError);
   assert.equal(require("baokit/service").SecretValue, SecretValue);
 });

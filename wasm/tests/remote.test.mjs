@@ -16,7 +16,7 @@ before(async () => {
   url = `http://${address}`;
   const env = {
     BIND: address, OPENBAO_URL: bao.url, OPENBAO_TOKEN: "root", TENANT_ALLOWED_MOUNTS: "secret", SECRETS_PUBLIC_URL: url,
-    SECRETS_API_REQUIRE_AUTH: "true", SECRETS_ENFORCE_SCOPES: "true", OIDC_ISSUER: idp.url, SECRETS_ALLOWED_ORIGINS: "https://app.example",
+    TENANT_SALT: "the salt of these tests", OIDC_ISSUER: idp.url, SECRETS_ALLOWED_ORIGINS: "https://app.example",
   };
   api = await start(process.env.BAOKIT_SECRETS_API, [], { until: (line) => line.includes(address), env });
 });

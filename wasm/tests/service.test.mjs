@@ -8,7 +8,8 @@ import { issuer, makeKey, proof, thumbprint } from "./issuer.mjs";
 
 const BASE = "http://api.example/api/secrets";
 const URI = "openbao+kv2://secret/app/api#token";
-const OPEN = { ENVIRONMENT: "dev" };
+const OPEN = { ENVIRONMENT: "dev", SECRETS_API_REQUIRE_AUTH: "false" };
+const SALT = { TENANT_SALT: "the salt of these tests" };
 
 console.warn = () => {};
 
@@ -131,7 +132,7 @@ test("audit events are streamed", async () => {
 test("tokens are verified with each algorithm, and scopes are enforced", async (t) => {
   const { url, stop, token } = await issuer();
   t.after(stop);
-  const { call } = start({ SECRETS_API_REQUIRE_AUTH: "true", SECRETS_ENFORCE_SCOPES: "true", OIDC_ISSUER: url });
+  const { call } = start({ ...SALT, OIDC_ISSUER: url });
   const codeOf = async (text) => (await call("/rotate", { body: { uri: URI, value: "one" }, headers: text && { authorization: text } })).code;
   for (const algorithm of ["RS256", "ES256", "ES384", "EdDSA"]) {
     assert.equal(await codeOf(`Bearer ${token({}, algorithm)}`), undefined);
@@ -143,10 +144,26 @@ test("tokens are verified with each algorithm, and scopes are enforced", async (
   assert.equal(await codeOf(`Bearer ${token({ scope: "secrets.read" })}`), "SECRET_AUTHZ_FAILED");
 });
 
+test("a token without aud needs the audience in a scope, or a listed client", async (t) => {
+  const { url, stop, token } = await issuer();
+  t.after(stop);
+  const read = (claims, settings) => {
+    const headers = { authorization: `Bearer ${token({ aud: undefined, ...claims }, "ES256", "JWT")}` };
+    return start({ ...SALT, OIDC_ISSUER: url, ...settings }).call(`/value?uri=${encodeURIComponent(URI)}`, { headers });
+  };
+  for (const claims of [{}, { aud: [] }]) assert.equal((await read(claims)).error, "invalid_audience");
+  assert.equal((await read({ scope: "crud.secrets/secrets.read" })).code, "SECRET_NOT_FOUND");
+  assert.equal((await read({}, { SECRETS_AUDIENCE: "billing" })).code, "SECRET_NOT_FOUND");
+});
+
+test("the audit endpoint needs an explicit ENVIRONMENT", async () => {
+  assert.equal((await start({ SECRETS_API_REQUIRE_AUTH: "false" }).call("/audit")).code, "OPERATION_NOT_SUPPORTED");
+});
+
 test("DPoP proofs with weak keys are rejected", async (t) => {
   const { url, stop, token } = await issuer();
   t.after(stop);
-  const { call } = start({ SECRETS_API_REQUIRE_AUTH: "true", OIDC_ISSUER: url, SECRETS_PUBLIC_URL: "https://api.example" });
+  const { call } = start({ ...SALT, OIDC_ISSUER: url, SECRETS_PUBLIC_URL: "https://api.example" });
   const one = Buffer.from([1, ...new Uint8Array(31)]);
   const keys = {
     "small order": { alg: "EdDSA", jwk: { crv: "Ed25519", kty: "OKP", x: one.toString("base64url") } },
@@ -155,8 +172,8 @@ test("DPoP proofs with weak keys are rejected", async (t) => {
   };
   for (const [reason, key] of Object.entries(keys)) {
     const bound = token({ cnf: { jkt: thumbprint(key) } });
-    const dpopProof = proof(key, "GET", "https://api.example/api/secrets/audit", bound, Buffer.concat([one, Buffer.alloc(32)]));
-    const { code, message } = await call("/audit", { headers: { authorization: `DPoP ${bound}`, dpop: dpopProof } });
+    const dpopProof = proof(key, "GET", "https://api.example/api/secrets/value", bound, Buffer.concat([one, Buffer.alloc(32)]));
+    const { code, message } = await call(`/value?uri=${encodeURIComponent(URI)}`, { headers: { authorization: `DPoP ${bound}`, dpop: dpopProof } });
     assert.deepEqual([code, message.includes(reason)], ["DPOP_PROOF_INVALID", true], message);
   }
 });
@@ -164,7 +181,7 @@ test("DPoP proofs with weak keys are rejected", async (t) => {
 test("a replayed DPoP proof is rejected across copies of the environment", async (t) => {
   const { url, stop, token } = await issuer();
   t.after(stop);
-  const { api, env } = start({ SECRETS_API_REQUIRE_AUTH: "true", OIDC_ISSUER: url, SECRETS_PUBLIC_URL: "https://api.example" });
+  const { api, env } = start({ ...SALT, OIDC_ISSUER: url, SECRETS_PUBLIC_URL: "https://api.example" });
   const key = makeKey("ES256");
   const bound = token({ cnf: { jkt: thumbprint(key) } });
   const headers = { authorization: `DPoP ${bound}`, dpop: proof(key, "GET", "https://api.example/api/secrets/value", bound) };
@@ -205,7 +222,7 @@ test("a misspelled variable and a rule that grants nothing are logged", async (t
 test("read() authorizes callers of an application's own endpoint", async (t) => {
   const { url, stop, token } = await issuer();
   t.after(stop);
-  const { api, call, env, events } = start({ SECRETS_API_REQUIRE_AUTH: "true", SECRETS_ENFORCE_SCOPES: "true", OIDC_ISSUER: url });
+  const { api, call, env, events } = start({ ...SALT, OIDC_ISSUER: url });
   const from = (claims) => ({ authorization: `Bearer ${token(claims)}` });
   await call("/rotate", { body: { uri: URI, value: "one" }, headers: from() });
   const read = (headers) => api.read(URI, new Request("http://api.example/report", { headers }), env);
@@ -237,7 +254,12 @@ test("errors for unsafe or unsupported settings name the setting", async () => {
     assert.ok(error instanceof BaokitError);
     return `${error.code} ${error.subject}`;
   };
-  assert.equal(await refusal({}), "MISSING_SETTING SECRETS_API_REQUIRE_AUTH");
+  for (const settings of [{}, { ENVIRONMENT: "dev" }, { SECRETS_ENFORCE_SCOPES: "true" }, { AUTH_JWKS_URL: "http://127.0.0.1:1" }]) {
+    assert.equal(await refusal(settings), "MISSING_SETTING OIDC_ISSUER");
+  }
+  assert.equal(await refusal({ OIDC_ISSUER: "http://127.0.0.1:1" }), "MISSING_SETTING TENANT_SALT");
+  const production = { ...OPEN, ...SALT, ENVIRONMENT: "production", SECRETS_ENFORCE_SCOPES: "true" };
+  assert.equal(await refusal(production), "INVALID_SETTING SECRETS_API_REQUIRE_AUTH");
   assert.equal(await refusal({ SECRETS_API_REQUIRE_AUTH: true }), "MISSING_SETTING OIDC_ISSUER");
   assert.equal(await refusal({ ...OPEN, FILE_ALLOWED_NAMES: "a" }), "INVALID_SETTING FILE_ALLOWED_NAMES");
   assert.equal(await refusal({ ...OPEN, SECRETS_STORE: "openbao+kv2://secret/state" }), "INVALID_SETTING SECRETS_STORE");
@@ -257,7 +279,7 @@ test("all bytes of a PDP request ID come from crypto.getRandomValues", async (t)
     if (init.method === "POST") ids.push(new Headers(init.headers).get("x-request-id"));
     return Response.json({ decision: false });
   };
-  const settings = { SECRETS_API_REQUIRE_AUTH: "true", OIDC_ISSUER: url, ENABLE_AUTHORIZATION: "true", PDP_URL: "http://127.0.0.1:1" };
+  const settings = { ...SALT, OIDC_ISSUER: url, PDP_URL: "http://127.0.0.1:1" };
   const request = new Request(BASE, { headers: { authorization: `Bearer ${token()}` } });
   t.mock.method(crypto, "getRandomValues", (bytes) => bytes.fill(0xab));
   const api = new SecretsApi({ fetch: send, audit() {} });

@@ -8,8 +8,6 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { inspect } from "node:util";
 import { Client } from "baokit";
-import { Client as ApiClient } from "baokit/api";
-import { Client as SysClient } from "baokit/sys";
 import { DevServer } from "baokit/testing";
 import { realServer } from "./servers.mjs";
 
@@ -45,11 +43,6 @@ test("health, seal status and leader report a node's state", async () => {
   assert.equal((await sys.sealStatus()).threshold, 1);
   assert.equal((await sys.leader()).haEnabled, false);
   assert.throws(() => sys.at("https://stranger.example"), { code: "INVALID_NODE" });
-});
-
-test("baokit/sys and baokit/api export the same Client", () => {
-  assert.equal(SysClient, Client);
-  assert.equal(ApiClient, Client);
 });
 
 test("mount names are not camel-cased, and a wrapping token is single-use", async () => {

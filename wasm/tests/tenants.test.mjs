@@ -21,7 +21,7 @@ const { DevServer } = await import("baokit/testing");
 
 const BASE = "http://localhost/api/secrets";
 const URI = "openbao+kv2://secret/app#owner";
-const COMMON = { OPENBAO_URL: "http://127.0.0.1", TENANT_ALLOWED_MOUNTS: "secret", ENVIRONMENT: "dev" };
+const COMMON = { OPENBAO_URL: "http://127.0.0.1", TENANT_ALLOWED_MOUNTS: "secret", ENVIRONMENT: "dev", SECRETS_API_REQUIRE_AUTH: "false" };
 const ACME = { ...COMMON, TENANT_ID: "acme", OPENBAO_NAMESPACE: "acme" };
 const GLOBEX = { ...COMMON, TENANT_ID: "globex", OPENBAO_NAMESPACE: "globex" };
 /** Hono's `c.env` in Node, and the second argument of a handler in Deno and in Bun. */
@@ -36,7 +36,7 @@ const decider = await pdp();
 after(idp.stop);
 after(decider.stop);
 const AUTH = { SECRETS_API_REQUIRE_AUTH: "true", OIDC_ISSUER: idp.url, SECRETS_PUBLIC_URL: "http://localhost" };
-const PDP = { ENABLE_AUTHORIZATION: "true", PDP_URL: decider.url };
+const PDP = { PDP_URL: decider.url };
 
 console.warn = () => {};
 
@@ -92,8 +92,15 @@ test("settings that come with connection info can't drop a check of the process"
   const rules = JSON.stringify([{ subject: "svc-billing", prefix: "openbao+kv2://secret/", purposes: ["read"] }]);
   const checks = { ...AUTH, ...PDP, SECRETS_ENFORCE_SCOPES: "true", SECRETS_POLICY: rules };
   const { read } = await start(t, { ...ACME, ...checks });
-  for (const subject of ["SECRETS_API_REQUIRE_AUTH", "SECRETS_ENFORCE_SCOPES", "ENABLE_AUTHORIZATION", "SECRETS_POLICY"]) {
-    const env = { ...GLOBEX, ...checks, [subject]: undefined };
+  const disabled = [
+    ["SECRETS_API_REQUIRE_AUTH", { SECRETS_API_REQUIRE_AUTH: "false" }],
+    ["SECRETS_ENFORCE_SCOPES", { SECRETS_ENFORCE_SCOPES: "false" }],
+    ["ENABLE_AUTHORIZATION", { ENABLE_AUTHORIZATION: "false" }],
+    ["ENABLE_AUTHORIZATION", { ENABLE_AUTHORIZATION: undefined, PDP_URL: undefined }],
+    ["SECRETS_POLICY", { SECRETS_POLICY: undefined }],
+  ];
+  for (const [subject, change] of disabled) {
+    const env = { ...GLOBEX, ...checks, ...change };
     // Settings alone are independent of the process. This also creates the service that must then be refused.
     await read(env);
     await assert.rejects(read({ ...CONNECTIONS[0], ...env }), { code: "INVALID_SETTING", subject });

@@ -163,7 +163,7 @@ test("node bypasses the global fetch, also in the Secrets API", async (t) => {
   t.after(stop);
   const { mock } = t.mock.method(globalThis, "fetch");
   await connect(url).write(URI, "value");
-  const env = { OPENBAO_URL: url, OPENBAO_TOKEN: "root", TENANT_ALLOWED_MOUNTS: "secret", ENVIRONMENT: "dev" };
+  const env = { OPENBAO_URL: url, OPENBAO_TOKEN: "root", TENANT_ALLOWED_MOUNTS: "secret", SECRETS_API_REQUIRE_AUTH: "false" };
   const api = new SecretsApi({ transport: "node", audit() {} });
   const secrets = [await Client.fromEnv(env, { transport: "node" }).read(URI), await api.read(URI, new Request("http://localhost/"), env)];
   assert.deepEqual([...secrets.map((value) => value.exposeString()), mock.callCount()], ["value", "value", 0]);

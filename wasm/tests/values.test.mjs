@@ -8,12 +8,6 @@ import { DevServer } from "baokit/testing";
 const server = new DevServer();
 const client = Client.fromEnv(server.env, { fetch: server.fetch });
 
-/** Records the warnings of a test, and returns a function that lists their codes. */
-function warningCodes(context) {
-  const { mock } = context.mock.method(console, "warn", () => {});
-  return () => mock.calls.map((call) => call.arguments.join(" ").match(/[A-Z_]{8,}/)?.[0]);
-}
-
 test("a rotation's length is an option", () => {
   assert.throws(() => client.rotation(40), { code: "INVALID_VALUE", message: /pass \{ length \}/ });
   assert.ok(client.rotation({ length: 40 }).operationId);
@@ -35,24 +29,33 @@ test("a rotation is refused as a value", async () => {
   assert.equal((await client.read(uri)).exposeString().length, 40);
 });
 
-test("a formatted secret is written with one warning", async (context) => {
-  const codes = warningCodes(context);
+test("a formatted secret is refused", async () => {
   const uri = "openbao+kv2://secret/formatted";
   await client.write(`${uri}#password`, "canary");
   const secret = await client.read(`${uri}#password`);
-  for (let round = 0; round < 2; round++) {
-    await client.write(`${uri}#url`, `postgres://app:${secret.exposeString()}@db`);
-    await client.write(`${uri}#url`, `postgres://app:${secret}@db`);
-  }
-  assert.equal((await client.read(`${uri}#url`)).expose(), "postgres://app:[redacted]@db");
-  assert.deepEqual(codes(), ["REDACTED_TEXT_WRITTEN"]);
+  await client.write(`${uri}#url`, `postgres://app:${secret.exposeString()}@db`);
+  await assert.rejects(client.write(`${uri}#url`, `postgres://app:${secret}@db`), { code: "INVALID_VALUE" });
+  assert.equal((await client.read(`${uri}#url`)).expose(), "postgres://app:canary@db");
 });
 
-test("a rotation to an object around the value warns", async (context) => {
-  const codes = warningCodes(context);
-  const uri = "openbao+kv2://secret/wrapped#token";
-  await client.write(uri, "old");
-  await client.rotate(uri, { token: "new" });
-  assert.deepEqual((await client.read(uri)).expose(), { token: "new" });
-  assert.deepEqual(codes(), ["ROTATED_TO_UNLIKELY_VALUE"]);
-});
+const ROTATIONS = {
+  rotate: (uri, value, mustExist) => client.rotate(uri, value, { mustExist }),
+  rotateWith: (uri, value, mustExist) => client.rotateWith(uri, client.rotation({ value, mustExist })),
+};
+
+for (const [name, rotate] of Object.entries(ROTATIONS)) {
+  test(`${name} needs an existing value of the same shape, unless mustExist is false`, async () => {
+    const uri = `openbao+kv2://secret/shape/${name}`;
+    await client.write(uri, { token: "old" });
+    for (const mustExist of [undefined, null, true]) {
+      await assert.rejects(rotate(`${uri}#tokn`, "new", mustExist), { code: "FRAGMENT_NOT_FOUND" });
+      await assert.rejects(rotate(`${uri}#token`, { token: "new" }, mustExist), { code: "INVALID_VALUE" });
+    }
+    await assert.rejects(async () => rotate(`${uri}#token`, "new", "false"), { name: "TypeError", message: /mustExist must be a boolean/ });
+    assert.equal((await client.read(uri)).version, 1);
+
+    assert.equal((await rotate(`${uri}#other`, "new", false)).created, "key");
+    await rotate(`${uri}#token`, 40, false);
+    assert.deepEqual((await client.read(uri)).expose(), { token: 40, other: "new" });
+  });
+}

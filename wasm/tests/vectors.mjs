@@ -7,8 +7,8 @@ import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { BaokitError, Client, escape, Plaintext, SecretPointer, SecretPrefix, SecretRef, SecretUri } from "baokit";
 
-// What no fetch can do for a client.
-const LACKS_AS_CLIENT = ["verify_tls"];
+// No fetch can skip verification, and verifyBatch returns false for a rejected item.
+const LACKS_AS_CLIENT = ["verify_tls", "verify_errors"];
 
 const [program, report] = process.argv.slice(2);
 const server = spawn(program, ["--face", "javascript", "--report", report, "--watch-stdin"], {
@@ -91,6 +91,11 @@ const OPERATIONS = {
   },
   kv2_delete: async (client, step) =>
     nothing(await client.kv2(step.mount).delete(step.path, { versions: step.versions })),
+  kv2_destroy_secret: async (client, step) => nothing(await client.kv2(step.mount).destroySecret(step.path)),
+  async move_all(client, step) {
+    await client.move(step.uri, step.to, { allVersions: true });
+    return {};
+  },
   kv2_versions: async (client, step) => versions(await client.kv2(step.mount).versions(step.path)),
   list: async (client, step) => names(await client.list(step.uri)),
   kv2_list: async (client, step) => names(await client.kv2(step.mount).list(step.path)),
@@ -150,7 +155,8 @@ const OPERATIONS = {
   transit: async (client, step) => transitValue(await transitKey(client, step)[step.action](...transitArguments(step.item))),
   async transit_batch(client, step) {
     const inputs = step.items.map(transitArguments).map((it) => (step.action === "verify" ? it : it[0]));
-    return items(await transitKey(client, step)[`${step.action}Batch`](Array(step.copies).fill(inputs).flat()), transitValue);
+    const results = await transitKey(client, step)[`${step.action}Batch`](Array(step.copies).fill(inputs).flat());
+    return step.action === "verify" ? { items: results.map(transitValue) } : items(results, transitValue);
   },
   async keep(client, step, handles) {
     return nothing(handles.push(await client.keep(step.uri, { commonName: step.certificate?.common_name, ...certificate(step.certificate) })));

@@ -13,7 +13,7 @@ use crate::{Core, MODULES, Module, NOTICE, Result, each, root};
 
 /// The types that are not plain tuples of core's fields, and the modules of their hand-written classes.
 const HAND_WRITTEN: [(&str, &str); 4] =
-    [("Change", "_answers"), ("KeptValue", "_answers"), ("Search", "_lists"), ("Stats", "_answers")];
+    [("Change", "_dataclasses"), ("KeptValue", "_dataclasses"), ("Search", "_lists"), ("Stats", "_dataclasses")];
 
 /// `(type, field)` pairs: the tuple's constructor may omit this field and all later ones.
 const DEFAULTS: [(&str, &str); 1] = [("Role", "token_ttl")];

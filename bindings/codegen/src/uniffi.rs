@@ -8,16 +8,8 @@ use crate::{Core, NOTICE, block_comment, each};
 /// The types that operations also take as arguments. Their structs in core must have `Default` and public fields.
 const ARGUMENTS: [&str; 3] = ["AutopilotConfiguration", "Kv2Config", "Role"];
 
-/// `(type, field)` pairs: the record's constructor may omit this field and all later ones. A field that is added to a
-/// released record needs a default.
-const DEFAULTS: [(&str, &str); 6] = [
-    ("Change", "created"),
-    ("KeptValue", "expires_at"),
-    ("Kv2Config", "max_versions"),
-    ("Role", "token_ttl"),
-    ("SealStatus", "recovery_seal_type"),
-    ("Stats", "fallback_reads"),
-];
+/// `(type, field)` pairs: the constructor of this argument may omit this field and all later ones.
+const DEFAULTS: [(&str, &str); 2] = [("Kv2Config", "max_versions"), ("Role", "token_ttl")];
 
 /// The types that `BlockingClient` returns. Java can't call the getters of a record's unsigned fields.
 const JAVA_RESULTS: [&str; 13] = [

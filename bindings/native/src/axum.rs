@@ -44,6 +44,8 @@ pub struct ClientCertificate(pub Arc<[u8]>);
 /// that [`baokit_service::api`] lists. `merge` panics if the application already has one of these paths; use `nest` to
 /// put them under a prefix.
 ///
+/// It serves secrets only with `OIDC_ISSUER` or, for development, `SECRETS_API_REQUIRE_AUTH=false`.
+///
 /// The router reads these request extensions if present: [`ConnectInfo`] for the peer address, [`ClientCertificate`],
 /// and [`Caller`]. A layer that has already authenticated the caller can insert a [`Caller`] to skip token validation.
 /// The router rejects bodies that exceed [`api::Request::MAX_BODY`] bytes or take more than 30 s to arrive, and bodies

@@ -38,6 +38,7 @@ boxed!(Core {
     fn patch_with(uri: &'a str, changes: SecretValue, options: WriteOptions) -> Result<Change>;
     fn rotate(uri: &'a str, value: SecretValue) -> Result<Change>;
     fn rotate_existing(uri: &'a str, value: SecretValue) -> Result<Change>;
+    fn rotate_or_create(uri: &'a str, value: SecretValue) -> Result<Change>;
     fn rotate_with(uri: &'a str, rotation: &'a Rotation) -> Result<Rotated>;
     fn rotation_status(prefix: &'a str) -> Result<Vec<RotationStatus>>;
     fn delete(uri: &'a str) -> Result<()>;
@@ -58,13 +59,11 @@ boxed!(Core {
     fn revoke_self() -> Result<()>;
     fn log_out() -> Result<()>;
 
-    #[expect(deprecated)]
-    fn kv2_delete(mount: &'a str, path: &'a str, versions: &'a [u64]) -> Result<()>;
     fn kv2_delete_versions(mount: &'a str, path: &'a str, versions: &'a [u64]) -> Result<()>;
     fn kv2_delete_newest(mount: &'a str, path: &'a str) -> Result<()>;
     fn kv2_undelete(mount: &'a str, path: &'a str, versions: &'a [u64]) -> Result<()>;
     fn kv2_destroy(mount: &'a str, path: &'a str, versions: &'a [u64]) -> Result<()>;
-    fn kv2_delete_key(mount: &'a str, path: &'a str) -> Result<()>;
+    fn kv2_destroy_secret(mount: &'a str, path: &'a str) -> Result<()>;
     fn kv2_versions(mount: &'a str, path: &'a str) -> Result<Versions>;
     fn kv2_metadata(mount: &'a str, path: &'a str) -> Result<Metadata>;
     fn kv2_scan(mount: &'a str, folder: &'a str) -> Result<Scan>;

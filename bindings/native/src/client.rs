@@ -74,7 +74,6 @@ struct Shared {
     /// The task of `keep_token_alive`, which ends with the last clone.
     #[cfg_attr(not(feature = "service"), expect(dead_code, reason = "dropping it stops the task"))]
     token_upkeep: Option<Arc<AbortOnDrop>>,
-    rejects_placeholder: bool,
 }
 
 impl Client {
@@ -82,17 +81,12 @@ impl Client {
         core: Arc<baokit_core::Client<NativeHost>>,
         token_upkeep: Option<Arc<AbortOnDrop>>,
     ) -> Self {
-        Self(Arc::new(Shared { core, token_upkeep, rejects_placeholder: true }))
+        Self(Arc::new(Shared { core, token_upkeep }))
     }
 
     /// Returns a clone that runs its operations on `core`.
     fn with_core(&self, core: baokit_core::Client<NativeHost>) -> Self {
         Self(Arc::new(Shared { core: Arc::new(core), ..Shared::clone(&self.0) }))
-    }
-
-    /// Rejects a value with the placeholder of a `Redacted` field, unless [`Client::allow_redacted_text`] was called.
-    pub(crate) fn reject_placeholder(&self, value: &SecretValue) -> Result<()> {
-        if self.0.rejects_placeholder { value.reject_placeholder() } else { Ok(()) }
     }
 
     pub(crate) fn core(&self) -> &Arc<baokit_core::Client<NativeHost>> {
@@ -230,9 +224,9 @@ impl Client {
         self.with_core(self.core().timeout(timeout))
     }
 
-    /// Returns a clone whose `write`, `patch` and `rotate` accept the string `[redacted]`, also through [`Client::kv2`],
-    /// and don't warn about a string that contains it. Use it for data that doesn't come from your own structs, such as a
-    /// user's input or a copy of another secret.
+    /// Returns a clone whose writes, patches and rotations accept a string that contains `[redacted]` or is `**********`,
+    /// also through [`Client::kv2`]. Use it for data that doesn't come from your own structs, such as a user's input or a
+    /// copy of another secret.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -248,7 +242,7 @@ impl Client {
     /// ```
     #[must_use]
     pub fn allow_redacted_text(&self) -> Self {
-        self.with_core(self.core().allow_redacted_text()).without_placeholder_rejection()
+        self.with_core(self.core().allow_redacted_text())
     }
 
     /// Returns a clone whose searches restart the timeout for each page. It is public for the `baokit` command, and
@@ -257,14 +251,6 @@ impl Client {
     #[must_use]
     pub fn with_timeout_per_page(&self) -> Self {
         self.with_core(self.core().with_timeout_per_page())
-    }
-
-    /// Returns a clone that warns about the string `[redacted]` instead of rejecting it. It is public for Python, and
-    /// isn't part of the stable API.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn without_placeholder_rejection(&self) -> Self {
-        Self(Arc::new(Shared { rejects_placeholder: false, ..Shared::clone(&self.0) }))
     }
 
     /// Returns `true` if a clone, a call, a handle or a background task can still use the client. It is public for

@@ -187,15 +187,6 @@ impl Kv2 {
         boxed::kv2_delete_versions(&self.client, &self.mount, path, versions).await
     }
 
-    /// Soft-deletes `versions`, or the newest version if the list is empty.
-    ///
-    /// # Errors
-    /// As [`Client::delete`](baokit_core::Client::delete).
-    #[deprecated = "an empty list deletes the newest version: use `delete_versions` or `delete_newest`"]
-    pub async fn delete(&self, path: &str, versions: &[u64]) -> Result<()> {
-        boxed::kv2_delete(&self.client, &self.mount, path, versions).await
-    }
-
     /// Soft-deletes the newest version, which can be undeleted later. Endpoint: `DELETE mount/data/path`, never
     /// retried, since a delayed request could delete a newer version.
     ///
@@ -270,6 +261,9 @@ impl Kv2 {
 
     /// Permanently deletes a secret with all its versions and metadata. A missing secret is not an error.
     ///
+    /// It then deletes the stage that a failed rotation may have left, if the token may. Stop any job that rotates the
+    /// secret first.
+    ///
     /// Endpoint: `DELETE mount/metadata/path`, never retried, since a delayed request could delete a recreated secret.
     ///
     /// ```
@@ -287,15 +281,9 @@ impl Kv2 {
     ///
     /// # Errors
     /// [`PermissionDenied`](crate::Code::PermissionDenied); [`Indeterminate`](crate::Code::Indeterminate).
-    #[doc(alias("delete_key", "delete_metadata"))]
+    #[doc(alias = "delete_metadata")]
     pub async fn destroy_secret(&self, path: &str) -> Result<()> {
-        boxed::kv2_delete_key(&self.client, &self.mount, path).await
-    }
-
-    /// The earlier name of [`Kv2::destroy_secret`]. It deletes the whole secret, not one key.
-    #[cfg_attr(not(semver_checks), doc(hidden))]
-    pub async fn delete_key(&self, path: &str) -> Result<()> {
-        boxed::kv2_delete_key(&self.client, &self.mount, path).await
+        boxed::kv2_destroy_secret(&self.client, &self.mount, path).await
     }
 
     /// Returns a secret's versions, oldest first. Endpoint: `GET mount/metadata/path`.

@@ -82,7 +82,8 @@ pub struct SecretsApi {
 }
 
 impl SecretsApi {
-    /// Creates the API on top of `enforcer`.
+    /// Creates the API on top of `enforcer`. It needs `OIDC_ISSUER` or `SECRETS_API_REQUIRE_AUTH=false`: otherwise
+    /// `/readyz` and every request for a secret fail with `MISSING_SETTING`.
     #[must_use]
     pub fn new(enforcer: Enforcer) -> Self {
         let Enforcer(enforcer, token_upkeep) = enforcer;

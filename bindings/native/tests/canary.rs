@@ -81,7 +81,7 @@ async fn secrets_never_appear_in_logs_errors_or_debug_output() {
     let patient = stream::iter(behaviours.clone()).map(|behaviour| async {
         let server = MockServer::start(behaviour).await;
         let client = Client::builder().url(&server.url).token(CANARY).allowed_mounts(["secret"]);
-        let client = client.deadline(Duration::from_secs(3)).build().unwrap();
+        let client = client.timeout(Duration::from_secs(3)).build().unwrap();
         vec![report(client.read(URI).await), report(client.kv2("secret").write("app", json!({"a": CANARY})).await)]
     });
     outputs.extend(patient.buffer_unordered(16).concat().await);
@@ -143,7 +143,7 @@ async fn collect_outputs(behaviour: Behaviour, tls: bool, ca: &TestCa) -> Vec<St
         .url(&server.url)
         .ca_pem(ca.pem())
         .allowed_mounts(["secret"])
-        .deadline(Duration::from_millis(60));
+        .timeout(Duration::from_millis(60));
     for builder in [base.clone().token(CANARY), base.app_role(CANARY, CANARY)] {
         outputs.push(format!("{builder:?}"));
         let client = builder.build().unwrap();
@@ -154,6 +154,7 @@ async fn collect_outputs(behaviour: Behaviour, tls: bool, ca: &TestCa) -> Vec<St
         outputs.push(report(client.read(URI).await));
         outputs.push(report(client.write(URI, CANARY).await));
         outputs.push(report(client.rotate(URI, json!([CANARY])).await));
+        outputs.push(report(client.rotate_or_create(URI, json!([CANARY])).await));
         outputs.push(report(client.write("openbao+kv2://secret/app", CANARY).await));
         outputs.push(report(write.await));
         outputs.push(report(client.request("POST", "sys/thing", Some(value)).await));

@@ -242,7 +242,7 @@ async fn scheme_mismatch_error_suggests_correct_scheme() {
     assert!(error.to_string().contains("http://"), "{error}");
 
     let secured = MockServer::serve(json(200, SECRET), Some(TestCa::new().server("127.0.0.1", None))).await;
-    let client = builder(&secured.url.replace("https", "http")).deadline(Duration::from_secs(1)).build().unwrap();
+    let client = builder(&secured.url.replace("https", "http")).timeout(Duration::from_secs(1)).build().unwrap();
     let error = client.read(URI).await.unwrap_err();
     assert_eq!(error.code(), Code::ConnectionLost);
     assert!(error.to_string().contains("https://"), "{error}");
@@ -287,7 +287,7 @@ async fn completed_or_cancelled_request_logs_one_event_without_its_query() {
     );
 
     let silent = MockServer::start(Behaviour::Silence).await;
-    let client = builder(&silent.url).deadline(Duration::from_secs(2)).build().unwrap();
+    let client = builder(&silent.url).timeout(Duration::from_secs(2)).build().unwrap();
     client.read(URI).await.unwrap_err();
     assert_eq!(lines(&silent).len(), silent.seen().len());
     assert!(

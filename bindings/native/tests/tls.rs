@@ -31,7 +31,7 @@ use support::{CAPTURE, MockServer, SECRET, TestCa, URI, builder, json, provider,
 /// Reads a secret from a server with the given TLS configuration, trusting `ca`.
 async fn read(server: Arc<ServerConfig>, ca: String) -> Result<Secret> {
     let server = MockServer::serve(json(200, SECRET), Some(server)).await;
-    builder(&server.url).ca_pem(ca).deadline(Duration::from_secs(20)).build()?.read(URI).await
+    builder(&server.url).ca_pem(ca).timeout(Duration::from_secs(20)).build()?.read(URI).await
 }
 
 /// Creates a self-signed certificate that is marked as a CA, like `openssl req -x509` does. It expires on 1 January of
@@ -246,7 +246,7 @@ async fn client_certificate_is_reloaded_on_change() {
     let settings = builder(&server.url).ca_path(trusted.to_str().unwrap());
     let settings = settings.client_certificate(pem(&certificate), pem(&key));
     let client = settings.clone().build().unwrap();
-    let impatient = settings.deadline(Duration::from_secs(1)).build().unwrap();
+    let impatient = settings.timeout(Duration::from_secs(1)).build().unwrap();
     // Simulate a renewal in progress: the client certificate has been replaced, but the CA file is still empty.
     fs::write(&trusted, "").unwrap();
     put(&new);

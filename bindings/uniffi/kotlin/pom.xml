@@ -7,7 +7,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>org.baokit</groupId>
   <artifactId>baokit</artifactId>
-  <version>0.10.0</version>
+  <version>0.11.0</version>
   <packaging>jar</packaging>
   <name>baokit</name>
   <description>Reads, writes and rotates secrets in OpenBao.</description>
@@ -40,8 +40,8 @@
     <dependency>
       <groupId>org.jetbrains.kotlinx</groupId>
       <artifactId>kotlinx-coroutines-core-jvm</artifactId>
-      <!-- Callers inherit this version, so lowering it breaks them. -->
-      <version>1.10.2</version>
+      <!-- The last release for Kotlin 1.9. The AAR depends on the same one. -->
+      <version>1.8.1</version>
     </dependency>
     <dependency>
       <groupId>net.java.dev.jna</groupId>
@@ -79,12 +79,6 @@
           <groupId>org.jetbrains.kotlin</groupId>
           <artifactId>kotlin-stdlib</artifactId>
           <version>${kotlin.version}</version>
-        </dependency>
-        <dependency>
-          <!-- The last release for Kotlin 1.9. The library must run on it: such projects pin it, and the AAR depends on it. -->
-          <groupId>org.jetbrains.kotlinx</groupId>
-          <artifactId>kotlinx-coroutines-core-jvm</artifactId>
-          <version>1.8.1</version>
         </dependency>
       </dependencies>
     </profile>
@@ -172,7 +166,7 @@
             <configuration>
               <args>
                 <arg>-Xjdk-release=8</arg>
-                <!-- Compiled callers link against the default methods of interfaces. -->
+                <!-- Lets a Java class inherit the default methods of an interface, such as ClientObserver. -->
                 <arg>-jvm-default=enable</arg>
                 <arg>-Xsuppress-version-warnings</arg>
               </args>

@@ -2,46 +2,21 @@
 //!
 //! On arm64, the ninth and later arguments go on the stack, where JNA's libffi overwrites its own copies of the buffers
 //! that are passed by value. So an export that the JVM calls has at most 8, including `self` and UniFFI's call status.
-//! `uniffi.toml` excludes the long forms for Kotlin, and `kotlin/released` declares them on top of these.
+//! `uniffi.toml` excludes the long forms for Kotlin, and these for Swift.
 
 use std::collections::HashMap;
-use std::sync::Arc;
+use std::fmt;
 
 use crate::client::Client;
 use crate::error::Result;
 use crate::secret::ApiResponse;
 use crate::timeout::Seconds;
-use crate::token_source::TokenSource;
 use crate::transit::Transit;
-use crate::transport::Transport;
 use crate::value::Value;
 
-/// The settings of the client's constructor.
+/// The request of `send`. Printing it shows no field, because any of them may contain a credential.
 #[derive(uniffi::Record)]
-pub struct ClientArguments {
-    url: Option<String>,
-    urls: Option<Vec<String>>,
-    token: Option<String>,
-    role_id: Option<String>,
-    secret_id: Option<String>,
-    namespace: Option<String>,
-    ca_pem: Option<String>,
-    client_certificate_pem: Option<String>,
-    client_key_pem: Option<String>,
-    verify_tls: Option<bool>,
-    timeout: Option<f64>,
-    renewal_threshold: Option<f64>,
-    pool_size: Option<u32>,
-    max_concurrent: Option<u32>,
-    tenant_id: Option<String>,
-    allowed_mounts: Option<Vec<String>>,
-    accept_legacy: Option<bool>,
-    provider: String,
-    more: Option<HashMap<String, String>>,
-}
-
-/// The request of `send`.
-#[derive(uniffi::Record)]
+#[uniffi::export(Display)]
 pub struct SendArguments {
     method: String,
     path: String,
@@ -52,6 +27,12 @@ pub struct SendArguments {
     token: Option<String>,
     namespace: Option<String>,
     checked: bool,
+}
+
+impl fmt::Display for SendArguments {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("SendArguments([redacted])")
+    }
 }
 
 /// The options of `transit`.
@@ -67,38 +48,6 @@ pub struct TransitArguments {
 
 #[uniffi::export]
 impl Client {
-    /// Creates a client, like the constructor.
-    #[uniffi::constructor]
-    pub fn from_arguments(
-        arguments: ClientArguments,
-        token_from: Option<Arc<dyn TokenSource>>,
-        transport: Option<Arc<dyn Transport>>,
-    ) -> Result<Self> {
-        Self::new(
-            arguments.url,
-            arguments.urls,
-            arguments.token,
-            arguments.role_id,
-            arguments.secret_id,
-            arguments.namespace,
-            arguments.ca_pem,
-            arguments.client_certificate_pem,
-            arguments.client_key_pem,
-            arguments.verify_tls,
-            arguments.timeout,
-            arguments.renewal_threshold,
-            arguments.pool_size,
-            arguments.max_concurrent,
-            arguments.tenant_id,
-            arguments.allowed_mounts,
-            arguments.accept_legacy,
-            arguments.provider,
-            arguments.more,
-            token_from,
-            transport,
-        )
-    }
-
     /// Sends any request, like `send`.
     pub async fn send_with(&self, arguments: SendArguments, timeout: Option<Seconds>) -> Result<ApiResponse> {
         let SendArguments { method, path, query, headers, json, bytes, token, namespace, checked } = arguments;

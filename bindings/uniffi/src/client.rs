@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use baokit_core::http::ApiRequest;
-use baokit_core::{CopyOptions, Settings};
+use baokit_core::{CopyOptions, Settings, WriteOptions};
 use futures_util::FutureExt;
 
 use crate::background::AbortOnDrop;
@@ -97,35 +97,46 @@ impl Client {
     }
 
     /// Writes a new version. If the URI has a fragment, `value` replaces that key. Otherwise `value` is the whole
-    /// secret and must be an object.
-    #[uniffi::method(default(timeout = None))]
-    pub async fn write(&self, uri: String, value: Value, timeout: Option<Seconds>) -> Result<Change> {
-        Ok(self.run(self.core(timeout).write(uri, value.into_secret()?)).await?.into_ffi())
+    /// secret and must be an object. If `cas` is given, it must be the secret's latest version (0 for a new secret).
+    #[uniffi::method(default(cas = None, timeout = None))]
+    pub async fn write(&self, uri: String, value: Value, cas: Option<u64>, timeout: Option<Seconds>) -> Result<Change> {
+        let options = WriteOptions::new().cas(cas);
+        Ok(self.run(self.core(timeout).write_with(uri, value.into_secret()?, options)).await?.into_ffi())
     }
 
-    /// Replaces a value. Fails with `CAS_CONFLICT` if another writer changed the secret concurrently. With
-    /// `must_exist`, a missing key isn't created, and the error suggests the closest existing key.
-    #[uniffi::method(default(must_exist = false, timeout = None))]
+    /// Replaces a value. Fails with `CAS_CONFLICT` if another writer changed the secret concurrently.
+    ///
+    /// The value must exist and keep its shape, unless `must_exist` is `false`. A Secrets API checks neither, and there
+    /// `true` fails with `NOT_SUPPORTED`.
+    #[uniffi::method(default(must_exist = None, timeout = None))]
     pub async fn rotate(
         &self,
         uri: String,
         value: Value,
-        must_exist: bool,
+        must_exist: Option<bool>,
         timeout: Option<Seconds>,
     ) -> Result<Change> {
         let (core, value) = (self.core(timeout), value.into_secret()?);
         let change = match must_exist {
-            true => self.run(core.rotate_existing(uri, value)).await?,
-            false => self.run(core.rotate(uri, value)).await?,
+            None => self.run(core.rotate(uri, value)).await?,
+            Some(true) => self.run(core.rotate_existing(uri, value)).await?,
+            Some(false) => self.run(core.rotate_or_create(uri, value)).await?,
         };
         Ok(change.into_ffi())
     }
 
     /// Merges `changes` into the latest version: null removes a key, and other keys are kept. With a fragment, only
-    /// that key changes.
-    #[uniffi::method(default(timeout = None))]
-    pub async fn patch(&self, uri: String, changes: Value, timeout: Option<Seconds>) -> Result<Change> {
-        Ok(self.run(self.core(timeout).patch(uri, changes.into_secret()?)).await?.into_ffi())
+    /// that key changes. If `cas` is given, it must be the secret's latest version.
+    #[uniffi::method(default(cas = None, timeout = None))]
+    pub async fn patch(
+        &self,
+        uri: String,
+        changes: Value,
+        cas: Option<u64>,
+        timeout: Option<Seconds>,
+    ) -> Result<Change> {
+        let options = WriteOptions::new().cas(cas);
+        Ok(self.run(self.core(timeout).patch_with(uri, changes.into_secret()?, options)).await?.into_ffi())
     }
 
     /// Soft-deletes the latest version, or the one selected by `?version=`. `undelete` restores it.
@@ -200,6 +211,7 @@ impl Client {
     }
 
     /// Copies like `copy`, then soft-deletes the copied versions at the source. The source's metadata is kept.
+    /// With `all_versions`, it fails after the copy and keeps the source if the destination has dropped a version.
     #[uniffi::method(name = "move", default(overwrite = false, all_versions = false, timeout = None))]
     pub async fn move_to(
         &self,

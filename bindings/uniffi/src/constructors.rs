@@ -1,16 +1,17 @@
-//! The client's constructors. Without a `transport`, they select the Rust one, which the mobile build lacks.
+//! The client's constructors, besides `build_client`. Without a `transport`, they select the Rust one, which the mobile
+//! build lacks.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use baokit_core::config::Options;
-
 use crate::client::Client;
 use crate::dpop::DpopKey;
 use crate::error::Result;
-use crate::settings::{builder, check_secrets_api_options, from_env};
-use crate::token_source::TokenSource;
+use crate::options::{builder, invalid};
+use crate::settings::{check_secrets_api_options, from_env};
+use crate::token_source::{TokenSource, token_function};
 use crate::transport::Transport;
+use crate::value::Value;
 
 #[uniffi::export]
 impl Client {
@@ -26,61 +27,6 @@ impl Client {
         Self::from_settings(from_env(env, provider, token_from)?, transport)
     }
 
-    /// Creates a client. Omitted settings use their defaults. `more` takes the settings that have no parameter here,
-    /// such as `proxy` and `auth_method`. `token_from` supplies the token and overrides other credentials.
-    #[allow(clippy::too_many_arguments, reason = "they are named arguments with defaults in both languages")]
-    #[uniffi::constructor(default(
-        url = None, urls = None, token = None, role_id = None, secret_id = None, namespace = None, ca_pem = None,
-        client_certificate_pem = None, client_key_pem = None, verify_tls = None, timeout = None,
-        renewal_threshold = None, pool_size = None, max_concurrent = None, tenant_id = None, allowed_mounts = None,
-        accept_legacy = None, provider = "openbao+kv2", more = None, token_from = None, transport = None
-    ))]
-    pub fn new(
-        url: Option<String>,
-        urls: Option<Vec<String>>,
-        token: Option<String>,
-        role_id: Option<String>,
-        secret_id: Option<String>,
-        namespace: Option<String>,
-        ca_pem: Option<String>,
-        client_certificate_pem: Option<String>,
-        client_key_pem: Option<String>,
-        verify_tls: Option<bool>,
-        timeout: Option<f64>,
-        renewal_threshold: Option<f64>,
-        pool_size: Option<u32>,
-        max_concurrent: Option<u32>,
-        tenant_id: Option<String>,
-        allowed_mounts: Option<Vec<String>>,
-        accept_legacy: Option<bool>,
-        provider: String,
-        more: Option<HashMap<String, String>>,
-        token_from: Option<Arc<dyn TokenSource>>,
-        transport: Option<Arc<dyn Transport>>,
-    ) -> Result<Self> {
-        let options = Options {
-            provider: Some(provider),
-            url,
-            urls,
-            token,
-            role_id,
-            secret_id,
-            namespace,
-            ca_pem,
-            client_certificate_pem,
-            client_key_pem,
-            verify_tls,
-            timeout,
-            renewal_threshold,
-            pool_size: pool_size.map(f64::from),
-            max_concurrent: max_concurrent.map(f64::from),
-            tenant_id,
-            allowed_mounts,
-            accept_legacy,
-        };
-        Self::from_settings(builder(options, more, token_from, |_| None)?.has_environment(false).build()?, transport)
-    }
-
     /// Creates a client that calls a Secrets API instead of OpenBao, and so needs no cluster credential. `token_from`
     /// supplies access tokens, and `dpop_key` is the key that they are bound to. `more` takes other settings by name,
     /// such as `timeout`.
@@ -93,9 +39,16 @@ impl Client {
         more: Option<HashMap<String, String>>,
         transport: Option<Arc<dyn Transport>>,
     ) -> Result<Self> {
-        check_secrets_api_options(|name| more.as_ref().is_some_and(|more| more.contains_key(name)))?;
-        let options = Options { allowed_mounts, ..Options::default() };
-        let mut builder = builder(options, more, Some(token_from), |_| None)?.secrets_api(url);
+        let options = more.into_iter().flatten().map(|(name, value)| (name, Value::Text { value }));
+        let options: HashMap<_, _> = options.collect();
+        check_secrets_api_options(|name| options.contains_key(name))?;
+        if allowed_mounts.is_some() && options.contains_key("allowed_mounts") {
+            return Err(invalid("allowed_mounts", "it is set both as an argument and by name: remove one").into());
+        }
+        let mut builder = builder(options, HashMap::new())?.token_from(token_function(token_from)).secrets_api(url);
+        if let Some(mounts) = allowed_mounts {
+            builder = builder.allowed_mounts(mounts);
+        }
         if let Some(key) = &dpop_key {
             builder = builder.dpop_key(key.downgrade()?);
         }

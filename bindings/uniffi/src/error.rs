@@ -27,13 +27,10 @@ pub struct Failure {
     /// A one-line description that contains no secret values or tokens.
     pub message: String,
     /// The deferred request of `APPROVAL_REQUIRED`. Once it is approved, unwrapping its token executes it.
-    #[uniffi(default = None)]
     pub approval: Option<Wrapped>,
     /// Whether the secret, version or key is missing, deleted or destroyed.
-    #[uniffi(default = false)]
     pub is_not_found: bool,
     /// The HTTP status of the server's error response, if there was one.
-    #[uniffi(default = None)]
     pub server_status: Option<u16>,
 }
 

@@ -164,16 +164,10 @@ impl Kv2 {
         self.client.run(self.client.core(timeout).kv2_destroy(&self.mount, &path, &versions)).await
     }
 
-    /// Permanently deletes a secret with all its versions and metadata.
+    /// Permanently deletes a secret with all its versions and metadata, and any value that a failed rotation staged.
     #[uniffi::method(default(timeout = None))]
     pub async fn destroy_secret(&self, path: String, timeout: Option<Seconds>) -> Result<()> {
-        self.client.run(self.client.core(timeout).kv2_delete_key(&self.mount, &path)).await
-    }
-
-    /// The earlier name of `destroySecret`. It deletes the whole secret, not one key.
-    #[uniffi::method(default(timeout = None))]
-    pub async fn delete_key(&self, path: String, timeout: Option<Seconds>) -> Result<()> {
-        self.client.run(self.client.core(timeout).kv2_delete_key(&self.mount, &path)).await
+        self.client.run(self.client.core(timeout).kv2_destroy_secret(&self.mount, &path)).await
     }
 
     /// Lists the versions of a secret, oldest first, without their data.

@@ -1,4 +1,4 @@
-//! Creates a client from any settings of core's table, by name. Kotlin's builder and Swift's constructors use it.
+//! Creates a client from any settings of core's table, by name. Kotlin's and Swift's constructors use it.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -59,7 +59,7 @@ pub fn build_client(
 }
 
 /// Applies the options in the table's order, because some depend on earlier ones.
-fn builder(mut options: HashMap<String, Value>, env: HashMap<String, String>) -> Result<SettingsBuilder> {
+pub(crate) fn builder(mut options: HashMap<String, Value>, env: HashMap<String, String>) -> Result<SettingsBuilder> {
     // The values may include tokens, so wipe these copies.
     let env: HashMap<_, _> = env.into_iter().map(|(key, value)| (key, Zeroizing::new(value))).collect();
     let provider = options.remove("provider").map(|value| text("provider", Kind::Text, value)).transpose()?;
@@ -124,6 +124,6 @@ fn unknown(name: &str) -> Error {
     }
 }
 
-fn invalid(name: &str, reason: &'static str) -> Error {
+pub(crate) fn invalid(name: &str, reason: &'static str) -> Error {
     Error::new(Code::InvalidSetting).about(name.to_owned()).because(reason)
 }

@@ -24,22 +24,32 @@ impl Rotation {
     pub fn operation_id(&self) -> String {
         self.0.operation_id().to_owned()
     }
+
+    /// Returns a copy that runs only if the last rotation is at least `period` old.
+    pub fn if_older_than(&self, period: Seconds) -> Result<Self> {
+        // UniFFI can only report an invalid `period` through a `Result`.
+        Ok(Self(self.0.clone().if_older_than(period.0)))
+    }
 }
 
 #[uniffi::export]
 impl Client {
     /// Prepares a rotation to `value`, or to `length` random characters from `alphabet` (default: letters and digits)
-    /// if `value` is omitted. To resume a rotation, pass its `operation_id` and the same arguments as before.
+    /// if `value` is omitted. To resume a rotation, pass its `operation_id` and the same arguments as before. With
+    /// `if_older_than`, it runs only if the last rotation is at least that old.
+    ///
+    /// The old value must exist, and `value` must keep its shape, unless `must_exist` is `false`.
     #[uniffi::method(default(
-        value = None, length = 32, alphabet = None, must_exist = false, operation_id = None
+        value = None, length = 32, alphabet = None, must_exist = None, operation_id = None, if_older_than = None
     ))]
     pub fn rotation(
         &self,
         value: Option<Value>,
         length: u32,
         alphabet: Option<String>,
-        must_exist: bool,
+        must_exist: Option<bool>,
         operation_id: Option<String>,
+        if_older_than: Option<Seconds>,
     ) -> Result<Rotation> {
         if value.is_some() && (length != DEFAULT_LENGTH || alphabet.is_some()) {
             log::warn!("rotation: length and alphabet have no effect with a value; omit the value to generate one");
@@ -55,7 +65,8 @@ impl Client {
                 })
             }
         };
-        Ok(Rotation(if must_exist { rotation.must_exist() } else { rotation }))
+        let rotation = if_older_than.into_iter().fold(rotation, |rotation, period| rotation.if_older_than(period.0));
+        Ok(Rotation(if must_exist == Some(false) { rotation.or_create() } else { rotation }))
     }
 
     /// Runs a rotation. It creates exactly one new version, no matter how often it is interrupted and resumed.
@@ -66,50 +77,27 @@ impl Client {
 
     /// Runs a rotation that also changes an external system. The secret is written only after `steps` have applied and
     /// tested the new value. If one of them fails, the change is undone and the call fails with `ROTATION_FAILED`.
-    #[uniffi::method(default(timeout = None))]
+    /// `create` builds the whole new secret.
+    #[uniffi::method(default(timeout = None, create = None))]
     pub async fn rotate_applied(
         &self,
         uri: String,
         rotation: &Rotation,
         steps: Arc<dyn RotationSteps>,
         timeout: Option<Seconds>,
+        create: Option<Arc<dyn CreateStep>>,
     ) -> Result<Rotated> {
-        rotate_with_steps(self, uri, rotation, steps, None, timeout).await
+        let steps = ForeignSteps { steps, create, placeholder: TestPlaceholder::new(self.core.host()) };
+        let core = self.core(timeout);
+        let rotate = async {
+            core.rotate_applied(uri, &rotation.0, &steps).await.map_err(|error| steps.placeholder.explain(error))
+        };
+        Ok(self.run(rotate).await?.into_ffi())
     }
-}
 
-// These aren't methods, because applications may implement the generated interfaces of `Client` and `Rotation`.
-
-/// Returns a copy of `rotation` that runs only if the last rotation is at least `period` old.
-#[uniffi::export]
-pub fn scheduled_rotation(rotation: &Rotation, period: Seconds) -> Result<Rotation> {
-    // UniFFI can only report an invalid `period` through a `Result`.
-    Ok(Rotation(rotation.0.clone().if_older_than(period.0)))
-}
-
-/// Like `Client::rotate_applied`, with an optional step that builds the whole new secret.
-#[uniffi::export]
-pub async fn rotate_with_steps(
-    client: &Client,
-    uri: String,
-    rotation: &Rotation,
-    steps: Arc<dyn RotationSteps>,
-    create: Option<Arc<dyn CreateStep>>,
-    timeout: Option<Seconds>,
-) -> Result<Rotated> {
-    let steps = ForeignSteps { steps, create, placeholder: TestPlaceholder::new(client.core.host()) };
-    let core = client.core(timeout);
-    let rotate =
-        async { core.rotate_applied(uri, &rotation.0, &steps).await.map_err(|error| steps.placeholder.explain(error)) };
-    Ok(client.run(rotate).await?.into_ffi())
-}
-
-/// Lists the rotated secrets and keys under `prefix`, with their age and state. It reads no value.
-#[uniffi::export]
-pub async fn rotation_status_of(
-    client: &Client,
-    prefix: String,
-    timeout: Option<Seconds>,
-) -> Result<Vec<RotationStatus>> {
-    Ok(client.run(client.core(timeout).rotation_status(prefix)).await?.into_ffi())
+    /// Lists the rotated secrets and keys under `prefix`, with their age and state. It reads no value.
+    #[uniffi::method(default(timeout = None))]
+    pub async fn rotation_status(&self, prefix: String, timeout: Option<Seconds>) -> Result<Vec<RotationStatus>> {
+        Ok(self.run(self.core(timeout).rotation_status(prefix)).await?.into_ffi())
+    }
 }

@@ -120,16 +120,13 @@ impl SecretValue {
     pub fn expose_json(&self) -> String {
         self.value.expose().to_string()
     }
-}
 
-/// Returns what `value` prints as. For the argument of the rotation step `test`, it records that it was formatted.
-// This isn't a method, because applications may implement the generated interface of `SecretValue`.
-#[uniffi::export]
-#[must_use]
-pub fn placeholder_of(value: &SecretValue) -> String {
-    let Some(placeholder) = &value.placeholder else { return "[redacted]".to_owned() };
-    placeholder.mark_formatted();
-    placeholder.as_str().to_owned()
+    /// Returns what the value prints as. For the argument of the rotation step `test`, it records that it was formatted.
+    pub fn placeholder(&self) -> String {
+        let Some(placeholder) = &self.placeholder else { return "[redacted]".to_owned() };
+        placeholder.mark_formatted();
+        placeholder.as_str().to_owned()
+    }
 }
 
 /// A secret inside another result. Kotlin maps it to its own `SecretValue` class.

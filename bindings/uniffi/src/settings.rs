@@ -3,12 +3,12 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use baokit_core::config::SettingsBuilder;
 use baokit_core::config::table::{Group, SETTINGS};
-use baokit_core::config::{Options, SettingsBuilder};
 use baokit_core::{Code, Error, Settings};
-use zeroize::Zeroizing;
 
 use crate::error::Result;
+use crate::options::builder;
 use crate::token_source::{TokenSource, token_function};
 use crate::value::Value;
 
@@ -23,29 +23,10 @@ pub(crate) fn from_env(
     provider: String,
     token_from: Option<Arc<dyn TokenSource>>,
 ) -> Result<Settings> {
-    // The values may include tokens, so wipe these copies.
-    let env: HashMap<_, _> = env.into_iter().map(|(key, value)| (key, Zeroizing::new(value))).collect();
-    let options = Options { provider: Some(provider), ..Options::default() };
-    Ok(builder(options, None, token_from, |key| env.get(key).map(|it| it.to_string()))?.build()?)
-}
-
-pub(crate) fn builder(
-    options: Options,
-    more: Option<HashMap<String, String>>,
-    token_from: Option<Arc<dyn TokenSource>>,
-    env: impl Fn(&str) -> Option<String>,
-) -> Result<SettingsBuilder> {
-    if token_from.is_some() {
-        warn_of_replaced_credentials("tokenFrom", |name| match name {
-            "token" => options.token.is_some(),
-            "role_id" => options.role_id.is_some(),
-            "secret_id" => options.secret_id.is_some(),
-            name => more.as_ref().is_some_and(|more| more.contains_key(name)),
-        });
-    }
-    let builder = SettingsBuilder::from_options(options, |key| Ok::<_, Error>(env(key)))?;
-    let builder = builder.options(more.unwrap_or_default());
-    Ok(token_from.into_iter().map(token_function).fold(builder, SettingsBuilder::token_from))
+    let options = HashMap::from([("provider".to_owned(), Value::Text { value: provider })]);
+    // Even if `env` is empty, an error should name the variable to set.
+    let builder = builder(options, env)?.has_environment(true);
+    Ok(token_from.into_iter().map(token_function).fold(builder, SettingsBuilder::token_from).build()?)
 }
 
 /// Rejects the options that a client of a Secrets API would ignore.

@@ -31,6 +31,10 @@ pub(crate) fn tls_advice(os: &str, url: &str) -> &'static str {
             "check the address, the device's clock, and the certificate's names, dates and pins; trust a private CA in \
              a configuration profile or the URLSession's delegate; add a client certificate if the server requires one"
         }
+        ("linux", false) => {
+            "check the address and port, and the certificate's names, dates and pins; trust a private CA in the \
+             system's trust store or the OkHttpClient; add a client certificate if the server requires one"
+        }
         (_, false) => {
             "check the address and port, and the certificate's names, dates and pins; trust a private CA in the \
              system's trust store, the OkHttpClient or the URLSession's delegate; add a client certificate if the \

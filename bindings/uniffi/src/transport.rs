@@ -21,6 +21,11 @@ const PROXY_ADVICE: &str = "check the address and that the server is running; HT
 /// would break applications that match on all of them.
 const PROXY_DENIED: [&str; 2] = ["Failed to authenticate with proxy", "CONNECT tunnel failed, response 407"];
 
+/// The reason with which URLSessionTransport.swift refuses a request on Linux. It stands in for a [`FailureKind`] too.
+const DELEGATE_IGNORED: &str = "Linux's URLSession would ignore the transport's delegate, and any pins that it checks";
+
+const DELEGATE_ADVICE: &str = "pass a delegate only on Apple's platforms; on Linux, the system's trust store decides";
+
 /// Sends HTTP requests for a client.
 #[uniffi::export(with_foreign)]
 #[async_trait::async_trait]
@@ -135,6 +140,7 @@ pub(crate) async fn send(transport: &dyn Transport, request: &Request) -> Result
 fn with_platform_advice(failure: Failure, request: &Request) -> Failure {
     match failure.kind() {
         http::FailureKind::Tls => failure.with_advice(tls_advice(std::env::consts::OS, &request.url())),
+        http::FailureKind::Misconfigured => failure.with_advice(DELEGATE_ADVICE),
         _ if baokit_os::may_need_proxy(&failure) => failure.with_advice(PROXY_ADVICE),
         _ => failure,
     }
@@ -181,6 +187,7 @@ impl From<TransportError> for Failure {
             FailureKind::Connect => http::FailureKind::Connect,
             FailureKind::Tls => http::FailureKind::Tls,
             FailureKind::NotTls => http::FailureKind::NotTls,
+            FailureKind::BeforeSend if reason == DELEGATE_IGNORED => http::FailureKind::Misconfigured,
             FailureKind::BeforeSend => http::FailureKind::BeforeSend,
             FailureKind::NotHttp => http::FailureKind::NotHttp,
             FailureKind::AfterSend => http::FailureKind::AfterSend,

@@ -2,8 +2,7 @@
 
 use log::{Level, LevelFilter, Log, Metadata, Record};
 
-/// Receives baokit's warnings, such as an ignored setting or a key that a rotation created. They never contain secret
-/// values or tokens.
+/// Receives baokit's warnings, such as an ignored setting. They never contain secret values or tokens.
 #[uniffi::export(callback_interface)]
 pub trait WarningHandler: Send + Sync {
     /// Handles one warning.

@@ -144,7 +144,9 @@ pub fn interrupted() -> u8 {
 impl From<baokit::Error> for Error {
     fn from(error: baokit::Error) -> Self {
         let (code, cause) = (error.code(), error.known_cause());
-        Self { messages: vec![error.into()], exit_code: exit_code(code), code: Some(code), cause }
+        // That move has written its destination, so it must not look like a usage error.
+        let exit_code = if cause == Some(Cause::DestinationDropsVersions) { FAILURE } else { exit_code(code) };
+        Self { messages: vec![error.into()], exit_code, code: Some(code), cause }
     }
 }
 

@@ -1,4 +1,4 @@
-//! The diagnostic and development commands. Their exit codes were released before those of the other commands.
+//! The diagnostic and development commands. They have their own exit codes.
 
 mod dev_server;
 mod doctor;

@@ -46,8 +46,10 @@ const POLICY: &str = concat!("# Written by ha-cluster up; changes are overwritte
 #[non_exhaustive]
 pub struct Credentials {
     /// The role ID.
+    #[serde(serialize_with = "crate::keys::expose")]
     pub role_id: SecretValue,
     /// The secret ID.
+    #[serde(serialize_with = "crate::keys::expose")]
     pub secret_id: SecretValue,
 }
 

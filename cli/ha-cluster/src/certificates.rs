@@ -136,7 +136,7 @@ async fn renew_node(cluster: &Cluster, ca: &Ca, id: NodeId, url: &str) -> Result
         service.reload()?;
         outcome = Outcome::Changed;
     }
-    let client = Client::builder().url(url).ca_pem(&ca.pem).without_credential().deadline(PROBE_TIMEOUT).build()?;
+    let client = Client::builder().url(url).ca_pem(&ca.pem).without_credential().timeout(PROBE_TIMEOUT).build()?;
     let poller = Poller::new(RELOAD_TIMEOUT);
     while client.sys().seal_status().await.is_err() {
         if !poller.wait().await {

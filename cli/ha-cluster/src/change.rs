@@ -314,7 +314,7 @@ impl Cluster {
     /// Checks that the other nodes have a quorum without `id`. Returns whether `id` is a healthy voter, and the number
     /// of voters.
     async fn require_quorum_without(&self, id: NodeId) -> Result<(bool, usize)> {
-        let client = self.operator_builder()?.deadline(Duration::from_secs(5)).build()?;
+        let client = self.operator_builder()?.timeout(Duration::from_secs(5)).build()?;
         let query = async || {
             let autopilot = client.sys().raft().autopilot_state().await?;
             let members = members(self, &client, &autopilot).await?;
@@ -366,7 +366,7 @@ impl Cluster {
 
     /// Drains a node's requests by sealing it. A signal alone would abort them.
     async fn finish_requests(&self, id: NodeId) -> Result<()> {
-        let client = self.operator_builder()?.deadline(DRAIN_TIMEOUT).build()?;
+        let client = self.operator_builder()?.timeout(DRAIN_TIMEOUT).build()?;
         match client.sys().at(&self.url(id)?)?.seal().await {
             Err(error) if is_token_rejected(&error) => Err(self.operator_error(error)),
             // Stop the node anyway if it can't be sealed or is already sealed.

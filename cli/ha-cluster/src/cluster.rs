@@ -233,13 +233,13 @@ impl Cluster {
     /// Returns a client for unauthenticated probes.
     pub(crate) fn probe(&self, urls: impl IntoIterator<Item = String>) -> Result<Client> {
         let builder = Client::builder().urls(urls).ca_pem(self.ca_pem()?).without_credential();
-        Ok(builder.deadline(PROBE_TIMEOUT).build()?)
+        Ok(builder.timeout(PROBE_TIMEOUT).build()?)
     }
 
     /// Returns a client for unsealing one node.
     pub(crate) fn unseal_client(&self, id: NodeId) -> Result<Client> {
         let builder = Client::builder().url(self.url(id)?).ca_pem(self.ca_pem()?).without_credential();
-        Ok(builder.deadline(UNSEAL_TIMEOUT).build()?)
+        Ok(builder.timeout(UNSEAL_TIMEOUT).build()?)
     }
 
     pub(crate) fn service(&self, id: NodeId) -> Result<Service> {
@@ -343,7 +343,7 @@ impl Cluster {
     /// Returns `true` if the node accepts a write, which only the real leader does. The write creates a wrapping token
     /// that expires after a minute.
     async fn can_write(&self, id: NodeId) -> Result<bool> {
-        let client = self.operator_builder()?.deadline(PROBE_TIMEOUT).build()?;
+        let client = self.operator_builder()?.timeout(PROBE_TIMEOUT).build()?;
         let nothing = serde_json::json!({});
         match client.sys().at(&self.url(id)?)?.wrap(nothing, Duration::from_secs(60)).await {
             Ok(_) => Ok(true),

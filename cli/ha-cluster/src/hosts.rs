@@ -174,7 +174,7 @@ impl Members {
         let Some(url) = &member.url else { return Ok(member.healthy) };
         // Build from the environment to use the same CA and client certificate as the main client.
         let settings = crate::remote::for_advertised_address(crate::settings_from_env());
-        let client = settings.urls([url]).without_credential().deadline(PROBE_TIMEOUT).build()?;
+        let client = settings.urls([url]).without_credential().timeout(PROBE_TIMEOUT).build()?;
         let known: Vec<&str> = self.client.settings().nodes().iter().map(Origin::as_str).collect();
         let mut others = self.members.iter().filter(|other| other.id != member.id).filter_map(|it| it.url.as_deref());
         let reaches_others = others.any(|url| known.contains(&url));

@@ -3,7 +3,7 @@
 
 use baokit::sys::{Initialization, SealStatus};
 use baokit::{Client, Code, SecretValue};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 use zeroize::Zeroizing;
 
 use crate::files::{self, Pending};
@@ -18,9 +18,20 @@ pub(crate) const THRESHOLD: u8 = 3;
 /// The unseal keys and the root token.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Keys {
+    #[serde(serialize_with = "expose_all")]
     unseal_keys_b64: Vec<SecretValue>,
     unseal_threshold: u8,
+    #[serde(serialize_with = "expose")]
     root_token: SecretValue,
+}
+
+/// Serialises the real value, for a file that only its owner can read.
+pub(crate) fn expose<S: Serializer>(value: &SecretValue, serializer: S) -> std::result::Result<S::Ok, S::Error> {
+    value.expose().serialize(serializer)
+}
+
+fn expose_all<S: Serializer>(values: &[SecretValue], serializer: S) -> std::result::Result<S::Ok, S::Error> {
+    serializer.collect_seq(values.iter().map(SecretValue::expose))
 }
 
 /// The state of `keys.json`.

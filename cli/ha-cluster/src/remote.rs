@@ -49,7 +49,7 @@ async fn discover(settings: Builder, finds_standbys: bool) -> Result<Client> {
     let given = client.settings().nodes().to_vec();
     let settings = for_advertised_address(settings);
     let Some(status) = leader_of(&client, &given).await else { return Ok(client) };
-    let at_api_addr = settings.clone().urls([&status.leader_address]).deadline(PROBE_TIMEOUT).build();
+    let at_api_addr = settings.clone().urls([&status.leader_address]).timeout(PROBE_TIMEOUT).build();
     let has_own_api_addr = match &at_api_addr {
         Ok(probe) => lists_leader(probe).await,
         Err(_) => false,
@@ -91,7 +91,7 @@ pub(crate) fn for_advertised_address(settings: Builder) -> Builder {
 async fn confirmed(client: &Client, settings: &Builder, mut nodes: Vec<Origin>) -> Vec<Origin> {
     // Never send the token over plain HTTP just because a node advertises such an address.
     nodes.retain(|node| client.settings().nodes().iter().any(|given| given.scheme() == node.scheme()));
-    let Ok(probe) = settings.clone().urls(nodes.iter().map(Origin::as_str)).deadline(PROBE_TIMEOUT).build() else {
+    let Ok(probe) = settings.clone().urls(nodes.iter().map(Origin::as_str)).timeout(PROBE_TIMEOUT).build() else {
         return Vec::new();
     };
     let (cluster, found) = (clusters(&client.timeout(PROBE_TIMEOUT)).await, clusters(&probe).await);

@@ -197,6 +197,44 @@ mod tests {
         assert!(State::parse(&FORMAT_1.replace("  \"version\": \"2.6.2\",\n", "")).unwrap_err().contains("version"));
     }
 
+    /// A frozen sample with every field.
+    const FORMAT_2: &str = r#"{
+  "format": 2,
+  "name": "default",
+  "balancer_port": 18200,
+  "no_balancer": true,
+  "nodes": [
+    {
+      "id": "node-1",
+      "port": 18210,
+      "cluster_port": 18211,
+      "version": "2.7.2",
+      "program": "/opt/2.7.2/bao"
+    },
+    {
+      "id": "node-2",
+      "port": 18220,
+      "cluster_port": 18221,
+      "version": "2.6.2",
+      "program": "/opt/2.6.2/bao"
+    }
+  ],
+  "cluster_id": "0ec17a4f-4ee3-bf05-3a1a-d9be0c2ad7b8"
+}
+"#;
+
+    #[test]
+    fn format_2_is_read_and_written_unchanged() {
+        let mut expected =
+            State::new("default".into(), "2.7.2".into(), "/opt/2.7.2/bao".into(), Ports::at(18_200, 2).unwrap());
+        expected.no_balancer = true;
+        expected.nodes[1].version = "2.6.2".into();
+        expected.nodes[1].program = "/opt/2.6.2/bao".into();
+        expected.cluster_id = Some("0ec17a4f-4ee3-bf05-3a1a-d9be0c2ad7b8".to_owned());
+        assert_eq!(State::parse(FORMAT_2).unwrap(), expected);
+        assert_eq!(expected.to_text().unwrap(), FORMAT_2);
+    }
+
     #[test]
     fn nodes_can_have_different_versions() {
         let mut state = state();

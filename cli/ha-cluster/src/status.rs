@@ -168,7 +168,7 @@ async fn leader(cluster: &Cluster, nodes: &[NodeStatus]) -> Result<LeaderView, S
         if open.is_empty() {
             return Err(Error::new("no node is unsealed", "run `up`"));
         }
-        let client = cluster.operator_builder()?.urls(open).deadline(VOTERS_TIMEOUT).build()?;
+        let client = cluster.operator_builder()?.urls(open).timeout(VOTERS_TIMEOUT).build()?;
         let autopilot = client.sys().raft().autopilot_state().await.map_err(|error| cluster.operator_error(error))?;
         let members = members(cluster, &client, &autopilot).await.map_err(|error| cluster.operator_error(error))?;
         Ok(LeaderView { autopilot, members })

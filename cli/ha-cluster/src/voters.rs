@@ -35,7 +35,7 @@ enum Missing {
 /// Waits until every node is a healthy voter and has caught up with the leader. If that is not the case immediately,
 /// calls `waiting` once and returns `true`.
 pub(crate) async fn ensure(cluster: &Cluster, waiting: impl Fn()) -> Result<bool> {
-    let connect = || Ok::<_, Error>(cluster.operator_builder()?.deadline(Duration::from_secs(5)).build()?);
+    let connect = || Ok::<_, Error>(cluster.operator_builder()?.timeout(Duration::from_secs(5)).build()?);
     let mut client = connect()?;
     let poller = Poller::new(PROMOTION_TIMEOUT);
     let (mut waited, mut refusals, mut removed_since, mut goal) = (false, 0, None, None);

@@ -61,7 +61,7 @@ async fn in_use(cluster: &Cluster) -> Vec<bool> {
     for pem in text.split_inclusive("-----END CERTIFICATE-----\n") {
         let mut signs = true;
         for (_, url) in cluster.nodes().chain([(cluster.nodes().next().unwrap().0, cluster.balancer_url())]) {
-            let client = Client::builder().url(url).ca_pem(pem).without_credential().deadline(Duration::from_secs(2));
+            let client = Client::builder().url(url).ca_pem(pem).without_credential().timeout(Duration::from_secs(2));
             signs &= client.build().unwrap().sys().seal_status().await.is_ok();
         }
         found.push(signs);

@@ -54,6 +54,7 @@ const SETTINGS: &str = "\u{feff}OPENBAO_URL=http://openbao.internal:8200\r\n\
     VAULT_VERIFY_SSL=False # for now\r\n\
     TENANT_ALLOWED_MOUNTS=secret,a,b,c\r\n\
     TENANT_ALLOWED_MOUNTS=secret,a,b,c\r\n\
+    SECRETS_API_REQUIRE_AUTH=false\r\n\
     VAULT_TIMEOUT: 30\r\n\
     VAULT_POOL_SIZE=ten\r\n";
 const SETTINGS_CODES: [&str; 16] = [

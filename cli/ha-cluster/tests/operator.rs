@@ -42,7 +42,7 @@ async fn find_standby(cluster: &Cluster) -> (NodeId, String) {
 
 fn node_client(url: &str, token: &SecretValue) -> Client {
     // Keep the deadline short, because some requests are retried until it expires.
-    let builder = Client::builder().url(url).deadline(Duration::from_secs(10));
+    let builder = Client::builder().url(url).timeout(Duration::from_secs(10));
     builder.token(token.expose_str().unwrap()).build().unwrap()
 }
 

@@ -8,7 +8,7 @@ use tokio::runtime::{Builder, Runtime};
 
 use crate::Error;
 
-/// The threads needed besides the main one: the log, the audit log, a worker, DNS lookups and the in-memory server.
+/// The threads needed besides the main one: the log, the audit log, a worker, DNS lookups and file I/O.
 const MIN_THREADS: usize = 5;
 /// How many threads the workers should leave for DNS lookups and file I/O.
 const SPARE_THREADS: usize = 8;

@@ -76,7 +76,8 @@ fn bound_token_requires_matching_client_certificate_over_https() {
         ("FORWARDED_CLIENT_CERT_HEADER", "X-Client-Cert"),
         ("TRUSTED_PROXY_CIDRS", "192.0.2.0/24"),
     ]);
-    assert!(service.calls.iter().all(|call| call.contains("https://")), "{:?}", service.calls);
+    let open = Service::start(&[("TLS_CERT", &server.certificate), ("TLS_KEY", &server.key)]);
+    assert_eq!(open.calls.iter().filter(|call| call.contains("https://")).count(), 4, "{:?}", open.calls);
     let bearer = format!("Authorization: Bearer {}", bound_token(&issuer, &ours));
     let forged = format!("X-Client-Cert: {}", Base64::encode_string(&ours.der));
     let url = |path: &str| format!("https://{}{path}", service.address);

@@ -1,4 +1,4 @@
-//! Writes and patches with `cas` on a real OpenBao: concurrent clients that lose responses, and a service of 0.7.
+//! Writes and patches with `cas` on a real OpenBao, by concurrent clients that lose responses.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -42,24 +42,6 @@ async fn clients_of_two_replicas_append_each_id_once() {
     let links = join_all(replicas.iter().map(|replica| LossyLink::to(replica.address))).await;
     append_concurrently(&server, |index| api_client(&links[index % 2].url, &issuer)).await;
     links.iter().chain([&backend]).for_each(LossyLink::assert_losses);
-}
-
-#[tokio::test]
-#[ignore = "needs a service of 0.7 in SECRETS_API: tests/run api-mixed"]
-async fn old_service_refuses_cas() {
-    let server = Server::start(Version::V2_7_2).unwrap();
-    let issuer = Issuer::start();
-    let service = replica(server.url(), &server, &issuer);
-    let client = api_client(&format!("http://{}", service.address), &issuer);
-    client.write(KEY, "first").await.unwrap();
-    for cas in [0, 1] {
-        let options = WriteOptions::new().cas(cas);
-        for result in [client.write_with(KEY, "new", options).await, client.patch_with(KEY, "new", options).await] {
-            let error = result.unwrap_err();
-            assert!(error.code() == Code::RequestRejected && error.advice().contains("too old for cas"), "{error}");
-        }
-    }
-    assert_eq!(client.patch(KEY, "second").await.unwrap().old_version, 1, "no refused change was stored");
 }
 
 async fn append_concurrently(server: &Server, connect: impl Fn(usize) -> Client) {

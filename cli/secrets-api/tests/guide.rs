@@ -1,5 +1,5 @@
-//! Runs the guide's three curl calls exactly as the service prints them: with the open defaults and with tokens, scopes
-//! and a PDP, against both the in-memory server and a real one.
+//! Runs the guide's three curl calls exactly as the service prints them: without authentication and with tokens, scopes
+//! and a PDP, against both the dev server and a real one. Also runs them with the production guide's own settings.
 //!
 //! Tests that need a real OpenBao or Cerbos are ignored by default; run them with `tests/run service`. That suite also
 //! runs the tests named `they_work_*` against `examples/crudservice`.
@@ -9,6 +9,8 @@
 #[path = "support/identity.rs"]
 mod identity;
 mod support;
+
+use std::sync::LazyLock;
 
 use baokit::Client;
 use baokit::service::caller::{Caller, SenderKey};
@@ -22,14 +24,24 @@ use serde_json::{Value, json};
 use support::issuer::Issuer;
 use support::keys::Key;
 use support::pdp::{ExternalPdp, Pdp};
-use support::{CANARY, Service, code, shell};
+use support::{CANARY, OPEN, SALT, Service, code, shell};
 
 /// The page with the settings for each identity provider.
 const ACCESS: &str = include_str!("../../../docs/access.md");
 
+/// Returns the example calls for `service`. Only a service without authentication prints them.
+fn calls(service: &Service) -> Vec<String> {
+    static PRINTED: LazyLock<Vec<String>> = LazyLock::new(|| {
+        let open = Service::start(&[]);
+        open.calls.iter().map(|call| call.replace(&open.address.to_string(), "ADDRESS")).collect()
+    });
+    PRINTED.iter().map(|call| call.replace("ADDRESS", &service.address.to_string())).collect()
+}
+
 /// Runs the guide's rotate, value and versions calls with an optional `Authorization` header. Returns the responses.
 fn three_calls(service: &Service, authorization: Option<&str>) -> [Value; 3] {
-    let [rotate, value, versions, _] = service.calls.as_slice() else { panic!("{:?}", service.calls) };
+    let calls = calls(service);
+    let [rotate, value, versions, _] = calls.as_slice() else { panic!("{calls:?}") };
     let header = authorization.map(|text| format!(" -H 'Authorization: {text}'")).unwrap_or_default();
     let run = |line: &String| {
         let response = shell(&format!("{line}{header} 2>/dev/null"));
@@ -53,7 +65,7 @@ fn assert_calls_succeed(service: &Service, authorization: Option<&str>) {
         assert_eq!(versions["versions"].as_array().unwrap().len(), usize::try_from(new).unwrap());
     }
     let header = authorization.map(|text| format!(" -H 'Authorization: {text}'")).unwrap_or_default();
-    let safe: Value = serde_json::from_str(&shell(&format!("{}{header} 2>/dev/null", service.calls[3]))).unwrap();
+    let safe: Value = serde_json::from_str(&shell(&format!("{}{header} 2>/dev/null", calls(service)[3]))).unwrap();
     assert_eq!(safe, json!({"uri": "openbao+kv2://secret/app/api#token", "value": "new-value", "version": 2}));
 }
 
@@ -103,7 +115,7 @@ fn billing_pdp() -> Pdp {
 }
 
 #[test]
-fn they_work_with_default_settings() {
+fn they_work_without_authentication() {
     let service = Service::start(&[]);
     assert_calls_succeed(&service, None);
     // Wait for the event logged when the first rotation created the secret.
@@ -135,6 +147,98 @@ fn they_work_on_real_server_with_and_without_enforcement() {
     let server = Server::start(Version::V2_7_2).unwrap();
     let (issuer, pdp) = (Issuer::start(), billing_pdp());
     succeed_with_one_token(&on(&server, enforced(&issuer.url(), &pdp.url())), &issuer);
+}
+
+/// The production guide's policy for the service.
+const GUIDE_POLICY: &str = r#"
+path "secret/*" {
+  capabilities = ["create", "update", "read", "list", "delete"]
+}
+path "sys/leases/*" { capabilities = ["read", "list"] }
+"#;
+
+/// The calls in section 5 of the production guide.
+const GUIDE_CALLS: [&str; 3] = [
+    r#"curl -sS -X POST "$CRUD_BASE/api/secrets/rotate" \
+  -H "Authorization: Bearer $TOKEN" -H "Content-Type: application/json" \
+  --data '{
+    "uri": "openbao+kv2://secret/app/api#token",
+    "value": {"token": "new-value"}
+  }'"#,
+    r#"curl -sS "$CRUD_BASE/api/secrets/value?uri=openbao+kv2://secret/app/api#token" \
+  -H "Authorization: Bearer $TOKEN""#,
+    r#"curl -sS "$CRUD_BASE/api/secrets/versions?uri=openbao+kv2://secret/app/api" \
+  -H "Authorization: Bearer $TOKEN""#,
+];
+
+#[test]
+#[ignore = "needs the real server: tests/run service"]
+fn they_work_with_settings_of_production_guide() {
+    let (server, issuer) = (Server::start(Version::V2_7_2).unwrap(), Issuer::start());
+    let admin = |method: &str, path: &str, body: Value| {
+        let token = [("X-Vault-Token", server.root_token())];
+        let reply = support::send(server.address(), method, &format!("/v1/{path}"), &token, &body.to_string());
+        assert!(reply.status < 300, "{path}: {reply:?}");
+        serde_json::from_slice::<Value>(&reply.body).unwrap_or_default()
+    };
+    admin("PUT", "sys/policies/acl/crudservice", json!({"policy": GUIDE_POLICY}));
+    admin("POST", "sys/auth/approle", json!({"type": "approle"}));
+    admin("POST", "auth/approle/role/crudservice", json!({"token_policies": ["crudservice"], "token_ttl": "1h"}));
+    let role = admin("GET", "auth/approle/role/crudservice/role-id", json!({}));
+    let secret = admin("POST", "auth/approle/role/crudservice/secret-id", json!({}));
+    let token = admin("POST", "auth/token/create", json!({"policies": ["crudservice"], "ttl": "1h"}));
+
+    let issuer_url = issuer.url();
+    let both = [
+        ("OPENBAO_URL", server.url()),
+        ("VAULT_VERIFY_SSL", "true"),
+        ("TENANT_ALLOWED_MOUNTS", "secret"),
+        ("SECRETS_API_REQUIRE_AUTH", "true"),
+        ("SECRETS_ENFORCE_SCOPES", "true"),
+        // Section 4 lacks the first of these, and section 8 both.
+        ("OIDC_ISSUER", &issuer_url),
+        SALT,
+    ];
+    let section_4 = [
+        ("OPENBAO_TOKEN", token["auth"]["client_token"].as_str().unwrap()),
+        ("VAULT_TIMEOUT", "30"),
+        ("VAULT_POOL_SIZE", "10"),
+        ("VAULT_TOKEN_RENEWAL_THRESHOLD", "600"),
+        ("VAULT_MAX_CONCURRENT_OPERATIONS", "50"),
+        ("TENANT_ID", "acme"),
+        ("SECRETS_AUDIENCE", "crud.secrets"),
+    ];
+    let section_8 = [
+        ("OPENBAO_ROLE_ID", role["data"]["role_id"].as_str().unwrap()),
+        ("OPENBAO_SECRET_ID", secret["data"]["secret_id"].as_str().unwrap()),
+    ];
+    let development = [
+        ("VAULT_URL", server.url()),
+        ("VAULT_TOKEN", server.root_token()),
+        ("VAULT_VERIFY_SSL", "False"),
+        // The guide lacks these two.
+        ("TENANT_ALLOWED_MOUNTS", "secret"),
+        OPEN,
+    ];
+    let access_token = issuer.token(json!({}));
+    for (version, environment) in (1..).zip([[&both[..], &section_4].concat(), [&both[..], &section_8].concat()]) {
+        let service = Service::start_exactly(&environment);
+        let responses = GUIDE_CALLS.map(|call| {
+            let response = shell(&format!("CRUD_BASE=http://{} TOKEN={access_token}; {call}", service.address));
+            serde_json::from_str(&response).unwrap()
+        });
+        assert_version(&responses, version);
+        assert_eq!(service.value(&[]).status, 401);
+    }
+    assert_version(&three_calls(&Service::start_exactly(&development), None), 3);
+}
+
+/// Asserts that the guide's three calls wrote, read and listed `version`.
+fn assert_version(responses: &[Value; 3], version: u64) {
+    let [rotated, value, versions] = responses;
+    let found = [&rotated["new_version"], &value["version"], &versions["current_version"]];
+    assert_eq!(found, [&json!(version); 3], "{responses:?}");
+    assert_eq!(value["value"], json!({"token": "new-value"}));
 }
 
 /// Asserts that the guide's calls are denied until the billing team owns the secret, and succeed afterwards.

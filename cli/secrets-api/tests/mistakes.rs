@@ -7,7 +7,7 @@ mod support;
 use baokit_devserver::DevServer;
 use serde_json::json;
 use support::issuer::Issuer;
-use support::{Service, TempDir};
+use support::{Service, TempDir, check};
 
 /// Faulty rules meant to let `billing` read `secret/app/api`, each paired with the name of the field that is wrong.
 const USELESS: [(&str, &str); 13] = [
@@ -34,12 +34,6 @@ const USEFUL: [&str; 5] = [
     "client: billing, prefix: openbao+kv2://secret/data/lake/, purposes: [execute]",
     "subject: 'CN=billing, O=Example', prefix: 'tenant:dev', purposes: [read_metadata]",
 ];
-
-/// Returns the output and exit status of `--check`.
-fn check(environment: &[(&str, &str)]) -> (String, Option<i32>) {
-    let output = support::program(environment).arg("--check").output().unwrap();
-    (String::from_utf8(output.stdout).unwrap(), output.status.code())
-}
 
 #[test]
 fn ineffective_rules_are_reported_at_startup_and_by_check_flag() {
@@ -78,7 +72,7 @@ fn misspelled_variable_is_reported_without_its_value() {
     let environment = [("SECRET_POLICY", support::CANARY), ("IDLE_TIMOUT", "5"), ("BAO_FORMAT", "json"), ("KIND", "x")];
     let (text, status) = check(&environment);
     assert_eq!(status, Some(0), "{text}");
-    let log = Service::start(&environment).log_with("OPENBAO_URL is not set");
+    let log = Service::start(&environment).log_with("SECRETS_API_REQUIRE_AUTH is false");
     for output in [text, log] {
         assert!(
             output.contains("SECRET_POLICY is not a setting and is ignored: did you mean SECRETS_POLICY?"),

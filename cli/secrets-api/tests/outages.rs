@@ -17,7 +17,7 @@ use rustix::process::Signal;
 use serde_json::json;
 use support::issuer::{Issuer, axum_json};
 use support::pdp::Pdp;
-use support::{HttpServer, Service, TempDir, VALUE, code, json, shell, wait};
+use support::{HttpServer, Service, TempDir, VALUE, check, check_exactly, code, json, shell, wait};
 
 const URI: &str = "openbao+kv2://secret/app/api#token";
 
@@ -27,14 +27,14 @@ fn write(service: &Service) -> (u16, String) {
 }
 
 #[test]
-fn required_audit_rejects_requests_and_keeps_events_while_disk_is_full() {
+fn audit_file_by_default_rejects_requests_and_keeps_events_while_disk_is_full() {
     let folder = TempDir::new();
     let path = folder.path("audit.jsonl");
     symlink("/dev/full", &path).unwrap();
     let file = path.to_str().unwrap();
     let (lax, strict) = (
-        Service::start(&[("AUDIT_FILE", "/dev/full")]),
-        Service::start(&[("AUDIT_FILE", file), ("AUDIT_REQUIRED", "true")]),
+        Service::start(&[("AUDIT_FILE", "/dev/full"), ("AUDIT_REQUIRED", "false")]),
+        Service::start(&[("AUDIT_FILE", file)]),
     );
     assert_eq!((write(&lax).0, write(&strict).0), (200, 200));
     let refused = wait("a rejection", || Some(strict.value(&[])).filter(|response| response.status != 200));
@@ -59,6 +59,24 @@ fn required_audit_rejects_requests_and_keeps_events_while_disk_is_full() {
     wait("the service", || (strict.value(&[]).status == 200).then_some(()));
     let text = wait("the first event", || std::fs::read_to_string(&path).ok().filter(|text| text.ends_with('\n')));
     assert!(text.trim_start().starts_with("{\"event\":\"SECRET_WRITTEN\""), "{text}");
+}
+
+#[test]
+fn standard_error_is_required_for_audit_only_explicitly() {
+    let start = |environment| {
+        let full = std::fs::File::options().write(true).open("/dev/full").unwrap();
+        Service::with_log(environment, TempDir::new(), full.into())
+    };
+    let (lax, strict) = (start(&[]), start(&[("AUDIT_REQUIRED", "true")]));
+    assert_eq!((write(&lax).0, write(&strict).0), (200, 200));
+    wait_for_readiness(&strict, 503);
+    assert_eq!(write(&strict), (503, "AUDIT_FAILED".to_owned()));
+    wait("a counted failure", || {
+        assert_eq!(lax.value(&[]).status, 200);
+        let metrics = String::from_utf8(lax.get("/metrics", &[]).body).unwrap();
+        (!metrics.contains("audit_sink_failed_total 0\n")).then_some(())
+    });
+    assert_eq!((lax.value(&[]).status, lax.get("/readyz", &[]).status), (200, 200));
 }
 
 fn wait_for_readiness(service: &Service, status: u16) {
@@ -249,30 +267,24 @@ fn stale_reads_that_need_the_shared_store_cause_a_warning() {
     const WARNING: &str = "CACHE_STALE_IF_ERROR can't cover an outage";
     let pdp = Pdp::permitting();
     let url = pdp.url();
-    let environment = [
-        ("PDP_URL", url.as_str()),
-        ("ENABLE_AUTHORIZATION", "true"),
-        ("SECRETS_STORE", "openbao+kv2://pep/state"),
-        ("CACHE_STALE_IF_ERROR", "600"),
-    ];
+    let environment =
+        [("PDP_URL", url.as_str()), ("SECRETS_STORE", "openbao+kv2://pep/state"), ("CACHE_STALE_IF_ERROR", "600")];
     Service::start(&environment).log_with(WARNING);
     assert!(check(&environment).0.contains(WARNING));
-    for unset in ["ENABLE_AUTHORIZATION", "SECRETS_STORE", "CACHE_STALE_IF_ERROR"] {
+    for unset in ["PDP_URL", "SECRETS_STORE", "CACHE_STALE_IF_ERROR"] {
         let rest: Vec<_> = environment.into_iter().filter(|(name, _)| *name != unset).collect();
-        let log = Service::start(&rest).log_with("OPENBAO_URL is not set");
+        let mut service = Service::start(&rest);
+        // The log is complete only after the exit.
+        service.signal(Signal::TERM);
+        service.wait_for_exit();
+        let log = service.log_with("SECRETS_API_REQUIRE_AUTH is false");
         assert!(!log.contains(WARNING), "{unset}: {log}");
     }
 }
 
-/// Returns the output and exit status of `--check`.
-fn check(environment: &[(&str, &str)]) -> (String, Option<i32>) {
-    let output = support::program(environment).arg("--check").output().unwrap();
-    (String::from_utf8(output.stdout).unwrap(), output.status.code())
-}
-
 #[test]
 fn check_flag_reports_all_invalid_settings() {
-    let (text, status) = check(&[
+    let (text, status) = check_exactly(&[
         ("ENVIRONMENT", "production"),
         ("SECRETS_API_REQUIRE_AUTH", "yes"),
         ("SECRETS_ENFORCE_SCOPES", "maybe"),

@@ -4,13 +4,14 @@
 
 mod support;
 
-use std::collections::BTreeMap;
+use std::process::Command;
 
+use baokit_devserver::DevServer;
 use baokit_openbao::{Server, Version};
 use serde_json::{Value, json};
 use support::issuer::Issuer;
 use support::pdp::Pdp;
-use support::{Service, shell};
+use support::{Service, connect_to, shell};
 
 const README: &str = include_str!("../README.md");
 const MANUAL: &str = include_str!("../../../docs/guide/secrets-api.md");
@@ -26,9 +27,23 @@ fn responses(block: &str, service: &Service, token: &str) -> Vec<Value> {
     block.lines().map(run).collect()
 }
 
+/// Starts this package's binary in place of Cargo, with the environment that `command` gives it after `exports`.
+/// `server` stands in for `baokit dev-server`.
+fn start(exports: &str, command: &str, server: &DevServer) -> Service {
+    let prefix = command.strip_suffix(concat!("cargo run -p ", env!("CARGO_PKG_NAME"))).unwrap();
+    let connected = connect_to(server).map(|(name, value)| format!("{name}={value} ")).concat();
+    let script = format!("{exports}\n{} env", prefix.replace("baokit dev-server ", &connected));
+    let mut shell = Command::new("sh");
+    let output = shell.args(["-ec", &script]).env_clear().env("PATH", std::env::var("PATH").unwrap()).output().unwrap();
+    assert!(output.status.success(), "{script}: {output:?}");
+    let variables = String::from_utf8(output.stdout).unwrap();
+    Service::start_exactly(&variables.lines().filter_map(|line| line.split_once('=')).collect::<Vec<_>>())
+}
+
 /// Runs a page's shell blocks with the substitutions in `replaced`. Returns the responses, grouped by service instance.
 fn run(page: &str, replaced: &[(&str, &str)], token: &str) -> Vec<Vec<Value>> {
-    let (mut environment, mut all_responses) = (BTreeMap::new(), Vec::new());
+    let (mut exports, mut all_responses) = (String::new(), Vec::new());
+    let server = DevServer::start_blocking().unwrap();
     let mut service = None;
     for (before, rest) in page.split("```sh\n").zip(page.split("```sh\n").skip(1)) {
         let block = rest.split("```").next().unwrap();
@@ -36,15 +51,12 @@ fn run(page: &str, replaced: &[(&str, &str)], token: &str) -> Vec<Vec<Value>> {
             continue;
         }
         let Some(running) = service.as_ref().filter(|_| !block.contains("cargo run")) else {
-            // `Service::start` runs this package's binary in place of Cargo, so the block must have no other command.
-            let commands: Vec<_> = block.lines().filter(|line| !line.starts_with("export ")).collect();
-            assert_eq!(commands, [concat!("cargo run -p ", env!("CARGO_PKG_NAME"))]);
-            // As in a single shell session, earlier exports persist.
             let text = replaced.iter().fold(block.to_owned(), |text, (old, new)| text.replace(old, new));
-            let words = text.split_whitespace().filter_map(|word| word.split_once('='));
-            environment.extend(words.map(|(key, value)| (key.to_owned(), value.to_owned())));
-            let words: Vec<_> = environment.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
-            let started = service.insert(Service::start(&words));
+            let (new_exports, command) = text.trim_end().rsplit_once('\n').unwrap_or(("", text.trim_end()));
+            assert!(new_exports.lines().all(|line| line.starts_with("export ")), "{block}");
+            // As in a single shell session, earlier exports persist.
+            exports = format!("{exports}\n{new_exports}");
+            let started = service.insert(start(&exports, command, &server));
             assert_eq!(started.get("/readyz", &[]).status, 200, "{block}");
             all_responses.push(Vec::new());
             continue;

@@ -9,14 +9,14 @@ mod support;
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::process::Output;
 use std::time::{Duration, Instant};
 
+use baokit_devserver::DevServer;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use support::issuer::Issuer;
 use support::pdp::Pdp;
-use support::{CANARY, HttpServer, Service, TIMEOUT, TempDir, code, json, program, shell, wait};
+use support::{CANARY, HttpServer, SALT, Service, TIMEOUT, TempDir, code, json, run, shell, wait, with_defaults};
 
 /// Starts the service with authorization by `pdp`.
 fn start_with_pdp(pdp: &Pdp, more: &[(&str, &str)]) -> Service {
@@ -29,18 +29,6 @@ fn write(service: &Service, value: &str) -> u16 {
     service.send("POST", "/api/secrets", &[], &body).status
 }
 
-/// Runs the binary until it exits, and returns its output.
-fn run(environment: &[(&str, &str)], arguments: &[&str]) -> Output {
-    let mut child = program(environment)
-        .args(arguments)
-        .stdout(std::process::Stdio::piped())
-        .stderr(std::process::Stdio::piped())
-        .spawn()
-        .unwrap();
-    support::wait_for_exit(&mut child);
-    child.wait_with_output().unwrap()
-}
-
 #[test]
 fn help_and_startup_errors_use_documented_exit_statuses() {
     for word in ["-h", "--help"] {
@@ -51,6 +39,7 @@ fn help_and_startup_errors_use_documented_exit_statuses() {
     }
     assert_eq!(run(&[], &["serve"]).status.code(), Some(2));
     let folder = TempDir::new();
+    let server = DevServer::start_blocking().unwrap();
     let none = folder.write("none.pem", "no certificate\n");
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let taken = taken.local_addr().unwrap().to_string();
@@ -65,39 +54,21 @@ fn help_and_startup_errors_use_documented_exit_statuses() {
         (vec![("SECRETS_API_REQUIRE_AUTH", "true")], "OIDC_ISSUER"),
         (vec![("ENABLE_AUTHORIZATION", "true")], "PDP_URL"),
         (vec![("ENVIRONMENT", "production"), ("SECRETS_ENFORCE_SCOPES", "true")], "TENANT_SALT"),
-        (
-            vec![
-                ("ENVIRONMENT", "production"),
-                ("SECRETS_ENFORCE_SCOPES", "true"),
-                ("TENANT_SALT", "0123456789abcdef"),
-            ],
-            "SECRETS_API_REQUIRE_AUTH",
-        ),
-        (
-            vec![
-                ("ENVIRONMENT", "production"),
-                ("SECRETS_ENFORCE_SCOPES", "true"),
-                ("TENANT_SALT", "0123456789abcdef"),
-                ("SECRETS_API_REQUIRE_AUTH", "true"),
-                ("OIDC_ISSUER", "https://issuer.example"),
-            ],
-            "OPENBAO_URL",
-        ),
+        (vec![("ENVIRONMENT", "production"), ("SECRETS_ENFORCE_SCOPES", "true"), SALT], "SECRETS_API_REQUIRE_AUTH"),
         (vec![("LOG_LEVEL", "loud")], "LOG_LEVEL"),
-        (vec![("BIND", "0.0.0.0:0")], "SECRETS_API_REQUIRE_AUTH"),
         (vec![("SECRETS_STORE", "openbao+kv2://secret/state")], "SECRETS_STORE"),
         (vec![("SECRETS_STORE", "hashicorp+kv2://pep/state")], "SECRETS_STORE"),
         (vec![("SECRETS_STORE", "openbao+kv2://pep/state#x")], "SECRETS_STORE"),
         (vec![("SECRETS_STORE", "pep")], "SECRETS_STORE"),
     ] {
-        let output = run(&environment, &[]);
+        let output = run(&with_defaults(&server, &environment), &[]);
         let text = String::from_utf8(output.stderr).unwrap();
         assert_eq!(output.status.code(), Some(1), "{environment:?}: {text}");
         assert!(text.lines().last().unwrap().contains(word), "{environment:?}: {text}");
     }
-    // An explicit development environment may listen on all interfaces without authentication, as in a container.
+    // A service that is explicitly open may listen on all interfaces, as in a container.
     let service = Service::start(&[("BIND", "0.0.0.0:0"), ("ENVIRONMENT", "dev")]);
-    let log = service.log_with("SECRETS_API_REQUIRE_AUTH is off");
+    let log = service.log_with("SECRETS_API_REQUIRE_AUTH is false");
     assert!(!log.contains('\u{1b}'), "a log file must not contain colour codes");
 }
 
@@ -356,10 +327,10 @@ fn only_health_checks_succeed_at_per_address_connection_limit() {
 fn banner_shows_development_mode_and_exposed_audit_endpoint() {
     let unset = Service::start(&[]).banner.clone();
     let line = unset.lines().nth(1).unwrap();
-    assert!(line.contains("development mode, since ENVIRONMENT is not set"), "{unset}");
-    assert!(line.contains("/api/secrets/audit"), "{unset}");
+    assert!(line.contains("ENVIRONMENT is not set") && !line.contains("/api/secrets/audit"), "{unset}");
     let set = Service::start(&[("ENVIRONMENT", "test")]).banner.clone();
     assert!(set.contains("development mode, since ENVIRONMENT is test"), "{set}");
+    assert!(set.contains("/api/secrets/audit"), "{set}");
 }
 
 #[test]
@@ -463,7 +434,7 @@ fn audit_log_is_json_lines_without_values_or_tokens() {
         ("SECRETS_API_REQUIRE_AUTH", "true"),
     ];
     let service = start_with_pdp(&pdp, &environment);
-    let token = issuer.token(json!({}));
+    let token = issuer.token(json!({"scope": "secrets.read secrets.write"}));
     let bearer = format!("Bearer {token}");
     let headers = [("Authorization", bearer.as_str()), ("X-Correlation-ID", "order-1")];
     let body = json!({"uri": format!("openbao+kv2://secret/{CANARY}/api#token"), "value": CANARY}).to_string();

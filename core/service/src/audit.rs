@@ -21,7 +21,7 @@ use std::time::Duration;
 
 pub use self::event::{Effect, Event, Kind, KvVersion, MAX_TEXT, MAX_VERSIONS};
 pub use self::metrics::{MILLISECONDS, Metrics, SECONDS};
-pub use self::recent::{Delivery, Page, RECENT_EVENTS, Recorded, Subscription};
+pub use self::recent::{Delivery, Page, RECENT_EVENTS, Subscription};
 pub use self::reference::References;
 pub use self::time::rfc3339;
 

@@ -94,7 +94,7 @@ pub struct Authenticated {
 /// It caches issuer keys and up to 10,000 verified tokens, so share one instance across requests.
 pub struct Bearer {
     /// The key cache for each issuer. An entry without an issuer applies to all tokens.
-    issuers: Vec<(Option<String>, Keys)>,
+    issuers: Vec<(String, Keys)>,
     scope_claims: Vec<String>,
     subject_claims: Vec<String>,
     verified: Mutex<Cache>,
@@ -227,7 +227,7 @@ impl Bearer {
     pub(crate) async fn check_issuers<H: Host>(&self, host: &H) -> Vec<(String, Result<()>)> {
         let mut responses = Vec::new();
         for (issuer, keys) in &self.issuers {
-            let name = ["issuer ", issuer.as_deref().unwrap_or("of AUTH_JWKS_URL")].concat();
+            let name = ["issuer ", issuer].concat();
             responses.push((name, keys.get(host, 0).await.map(drop)));
         }
         responses
@@ -260,9 +260,8 @@ impl Bearer {
             }
         };
         let kid = claims.kid.as_deref();
-        let is_of = |issuer: &Option<String>| issuer.is_none() || *issuer == claims.caller.issuer;
-        let keys = self.issuers.iter().find(|(issuer, _)| is_of(issuer)).map(|(_, keys)| keys);
-        let keys = keys.ok_or_else(|| {
+        let found = self.issuers.iter().find(|(issuer, _)| Some(issuer) == claims.caller.issuer.as_ref());
+        let (_, keys) = found.ok_or_else(|| {
             let issuer = displayable(claims.caller.issuer.as_deref().unwrap_or_default(), b":/");
             let mut error = invalid(format!("the token's iss{issuer} is not exactly OIDC_ISSUER"));
             error.is_unknown_issuer = true;

@@ -215,6 +215,12 @@ impl Error {
         format!("{code}: {subject}{reason}{advice}")
     }
 
+    /// Converts an error in the settings whose reason is safe to send to any caller.
+    pub(crate) fn with_public_reason(error: &baokit_core::Error) -> Self {
+        let reason = error.reason().map(|reason| reason.to_owned().into());
+        Self::of(Inner::Own { code: Code::Core(error.code()), reason, advice: None, retry_after: None })
+    }
+
     /// Returns the message for logs, with the secret's path redacted. Logged next to the request ID, the path would
     /// reveal which secret that request's audit reference belongs to.
     #[must_use]

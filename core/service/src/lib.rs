@@ -1,8 +1,8 @@
 //! Policy enforcement and the Secrets API, built on [`baokit_core`]. This crate does no I/O: the host supplies HTTP,
 //! clocks, settings and randomness, so every host enforces the same rules.
 //!
-//! **By default, callers are not authenticated, and no scope or policy is checked.** See `docs/secrets-api.md` in the
-//! repository for the settings that enable these checks, the endpoints, and the order of the checks.
+//! The Secrets API serves callers only with authentication, or with `SECRETS_API_REQUIRE_AUTH=false`. See
+//! `docs/secrets-api.md` in the repository for the settings, the endpoints, and the order of the checks.
 //!
 //! | module | contents |
 //! |---|---|

@@ -95,7 +95,7 @@ impl ApiRequest {
     /// Sets a JSON body.
     #[must_use]
     pub fn json(mut self, value: &SecretValue) -> Self {
-        self.body = Some(check_depth(value, MAX_DEPTH).and_then(|()| to_body(value)));
+        self.body = Some(check_depth(value, MAX_DEPTH).and_then(|()| to_body(value.expose())));
         self
     }
 

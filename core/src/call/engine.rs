@@ -131,7 +131,7 @@ impl EngineAction {
             Self::RevokeLease => "sys/leases/revoke".to_owned(),
             _ => uri.api_path(self.route()),
         };
-        let call = Call::with_body(Method::Post, super::target(&path)?, self.replay(), body, parser)?;
+        let call = Call::with_body(Method::Post, super::target(&path)?, self.replay(), body.expose(), parser)?;
         Ok(match self {
             Self::Issue => call.expensive(),
             Self::RenewLease => call.bypassing_cache(),

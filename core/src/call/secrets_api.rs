@@ -70,7 +70,7 @@ pub(super) fn post_call<T>(
 ) -> Result<Call<T>> {
     let target = [PATH_PREFIX, endpoint].concat();
     let body = SecretValue::from(json_object(fields));
-    Ok(Call::with_body(Method::Post, target, replay, &body, parser)?.expensive())
+    Ok(Call::with_body(Method::Post, target, replay, body.expose(), parser)?.expensive())
 }
 
 /// Applies `parser` to the body of a successful response.
@@ -109,7 +109,7 @@ fn parse_versions(spec: &RequestSpec, response: ServerResponse) -> Result<OldAnd
 /// `POST /api/secrets` or a subpath: writes, merges or rotates a value. A retry could create a second version, or with
 /// `cas` report its own first attempt as a conflict.
 ///
-/// `cas` is a body field because a service of 0.7 rejects an unknown field, but would ignore a header.
+/// `cas` is a body field because a service that doesn't support it rejects the field, but would ignore a header.
 pub(crate) fn write(endpoint: &str, uri: &str, value: Value, cas: Option<u64>) -> Result<Call<OldAndNewVersion>> {
     let mut fields = vec![("uri", uri.into()), ("value", value)];
     fields.extend(cas.map(|cas| ("cas", cas.into())));

@@ -276,11 +276,6 @@ impl<T> Builder<T> {
         self.try_set(|draft| draft.put_deadline("timeout", timeout))
     }
 
-    /// The earlier name of [`timeout`](Self::timeout).
-    pub fn deadline(self, deadline: Duration) -> Self {
-        self.try_set(|draft| draft.put_deadline("deadline", deadline))
-    }
-
     /// Sets how long before expiry a token is renewed, or replaced by a new login if it isn't renewable: 600 s by
     /// default, 0 to 30 days, capped at a third of the lease. Renewal happens during an operation, and in the
     /// background only with the option `keep_token_alive`. With 0, a supplied token is never renewed.
@@ -423,7 +418,7 @@ impl<T> Builder<T> {
     }
 
     /// Like [`Self::jwt_from`], but the host owns the function, and calls it in [`Host::load`](crate::Host::load).
-    #[cfg_attr(not(semver_checks), doc(hidden))]
+    #[doc(hidden)]
     pub fn host_jwt(self) -> Self {
         self.jwt_loader(Loader::Host(JWT_FUNCTION_NAME))
     }

@@ -54,7 +54,7 @@ pub enum Credential {
     Token(SecretString),
     /// A token file that another process, such as OpenBao's agent, keeps up to date. It is read when a token is first
     /// needed, and again when the server rejects that token.
-    TokenFile(Arc<str>, NonExhaustive),
+    TokenFile(Arc<str>),
     /// AppRole: the client logs in with a role ID and a secret ID, and again when its token expires.
     AppRole {
         /// The mount path under `auth/`; `approle` by default.
@@ -85,8 +85,6 @@ pub enum Credential {
         wrapping_token: Arc<SecretString>,
         /// The role name. If set, the client checks before unwrapping that the token wraps a secret ID of this role.
         role: Option<Mount>,
-        #[doc(hidden)]
-        gate: NonExhaustive,
     },
     /// A username and password.
     UserPass {
@@ -96,8 +94,6 @@ pub enum Credential {
         name: Mount,
         /// The password.
         password: SecretString,
-        #[doc(hidden)]
-        gate: NonExhaustive,
     },
     /// A JWT for the `jwt` or `kubernetes` auth method.
     Jwt {
@@ -107,8 +103,6 @@ pub enum Credential {
         role: Option<String>,
         /// The JWT, or a file to read it from on each login.
         jwt: JwtSource,
-        #[doc(hidden)]
-        gate: NonExhaustive,
     },
     /// The TLS certificate of [`SettingsBuilder::client_certificate`](super::SettingsBuilder::client_certificate).
     Certificate {
@@ -116,12 +110,10 @@ pub enum Credential {
         mount: ApiPath,
         /// The role, or `None` for any role that matches the certificate.
         name: Option<String>,
-        #[doc(hidden)]
-        gate: NonExhaustive,
     },
     /// A credential that is sent with every request instead of a token. The server authenticates that one request and
     /// stores nothing. See [`Credential::inline`].
-    Inline(Box<Credential>, NonExhaustive),
+    Inline(Box<Credential>),
     /// A token returned by an application callback. See [`Credential::token_from`].
     TokenFrom(TokenFunction),
     /// Like `TokenFrom`, but the host owns the callback and calls it in [`Host::load`](crate::Host::load). For hosts
@@ -135,11 +127,6 @@ pub enum Credential {
         login: ComputedLogin,
     },
 }
-
-/// A marker that only this crate can create. Other crates can match the [`Credential`] variants that contain it, but
-/// must use the constructors to build them.
-#[derive(Clone, Copy, Debug)]
-pub struct NonExhaustive(());
 
 /// Where a JWT comes from.
 ///
@@ -227,7 +214,7 @@ impl Credential {
             | Self::Jwt { mount, .. }
             | Self::Computed { mount, .. }
             | Self::Certificate { mount, .. } => Some(mount),
-            Self::Inline(inner, _) | Self::Elsewhere(inner, _) => inner.mount_mut(),
+            Self::Inline(inner) | Self::Elsewhere(inner, _) => inner.mount_mut(),
             Self::None
             | Self::AutoAuth
             | Self::Token(_)
@@ -243,7 +230,7 @@ impl Credential {
     /// fails with [`Code::AuthenticationFailed`].
     #[must_use]
     pub fn token_file(path: impl Into<Arc<str>>) -> Self {
-        Self::TokenFile(path.into(), NonExhaustive(()))
+        Self::TokenFile(path.into())
     }
 
     /// Gets the token from `function`, which might query another secret store. It is called when a token is first
@@ -298,7 +285,6 @@ impl Credential {
             role_id: role_id.into(),
             wrapping_token: Arc::new(wrapping_token.into()),
             role: role.map(Mount::one_name).transpose()?,
-            gate: NonExhaustive(()),
         })
     }
 
@@ -311,7 +297,6 @@ impl Credential {
             mount: ApiPath::parse("userpass")?,
             name: Mount::one_name(name)?,
             password: password.into(),
-            gate: NonExhaustive(()),
         })
     }
 
@@ -329,7 +314,7 @@ impl Credential {
     /// Never fails in practice: the default mount is a valid path.
     pub fn jwt(role: impl Into<String>, jwt: impl Into<SecretString>) -> Result<Self> {
         let mount = ApiPath::parse("jwt")?;
-        Ok(Self::Jwt { mount, role: Some(role.into()), jwt: JwtSource::Text(jwt.into()), gate: NonExhaustive(()) })
+        Ok(Self::Jwt { mount, role: Some(role.into()), jwt: JwtSource::Text(jwt.into()) })
     }
 
     /// Logs in with a JWT that is read from a file on each login. One trailing newline is ignored. Endpoint:
@@ -339,7 +324,7 @@ impl Credential {
     /// Never fails in practice: the default mount is a valid path.
     pub fn jwt_file(role: impl Into<String>, path: impl Into<Arc<str>>) -> Result<Self> {
         let mount = ApiPath::parse("jwt")?;
-        Ok(Self::Jwt { mount, role: Some(role.into()), jwt: JwtSource::File(path.into()), gate: NonExhaustive(()) })
+        Ok(Self::Jwt { mount, role: Some(role.into()), jwt: JwtSource::File(path.into()) })
     }
 
     /// Logs in with a Kubernetes pod's service account token, which is read from [`SERVICE_ACCOUNT_TOKEN`] on each
@@ -357,7 +342,7 @@ impl Credential {
     /// # Errors
     /// Never fails in practice: the default mount is a valid path.
     pub fn certificate(name: Option<String>) -> Result<Self> {
-        Ok(Self::Certificate { mount: ApiPath::parse("cert")?, name, gate: NonExhaustive(()) })
+        Ok(Self::Certificate { mount: ApiPath::parse("cert")?, name })
     }
 
     /// Sends the credential with every request (inline auth, OpenBao 2.4 and later). There is no separate login, and
@@ -368,15 +353,15 @@ impl Credential {
     /// retries, consumes one use of a limited-use secret ID. Response wrapping and strong reads work.
     #[must_use]
     pub fn inline(self) -> Self {
-        Self::Inline(Box::new(self), NonExhaustive(()))
+        Self::Inline(Box::new(self))
     }
 }
 
 impl fmt::Debug for Credential {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::TokenFile(path, _) => write!(f, "TokenFile({:?})", super::redacted_path(path)),
-            Self::Inline(inner, _) => write!(f, "Inline({inner:?})"),
+            Self::TokenFile(path) => write!(f, "TokenFile({:?})", super::redacted_path(path)),
+            Self::Inline(inner) => write!(f, "Inline({inner:?})"),
             Self::Elsewhere(inner, namespace) => write!(f, "{inner:?} in {namespace:?}"),
             Self::None | Self::AutoAuth | Self::Certificate { .. } => f.write_str(Login::from(self).kind()),
             _ => write!(f, "{}([redacted])", Login::from(self).kind()),

@@ -52,10 +52,14 @@ pub enum Cause {
     SlowProbe,
     /// A rotation with steps stopped midway, and this call can't finish it.
     RotationInterrupted,
+    /// The last rotation had steps, and this one would generate a value without them.
+    RotationNeedsSteps,
     /// A rotation failed, and its step `undo` succeeded.
     OldValueRestored,
     /// The destination of a copy or move has versions, and the call may not add one.
     DestinationExists,
+    /// The destination of a move has dropped copied versions, because of its `max_versions`.
+    DestinationDropsVersions,
 }
 
 #[cfg(test)]
@@ -84,8 +88,10 @@ impl Cause {
         Self::ShortTimeout,
         Self::SlowProbe,
         Self::RotationInterrupted,
+        Self::RotationNeedsSteps,
         Self::OldValueRestored,
         Self::DestinationExists,
+        Self::DestinationDropsVersions,
     ];
 }
 
@@ -148,7 +154,15 @@ pub(super) fn default_advice(code: Code, cause: Option<Cause>, is_for_vault: boo
         }
         (_, Some(Cause::ShortTimeout)) => "raise the timeout",
         (_, Some(Cause::RotationInterrupted)) => "finish it with rotate_applied and the URI that it was started with",
+        (_, Some(Cause::RotationNeedsSteps)) => {
+            "rotate it with those steps; if that system is retired, remove baokit_rotation from the secret's \
+             custom_metadata, and delete any stage"
+        }
         (_, Some(Cause::DestinationExists)) => "to add a version to an existing destination, set overwrite",
+        (_, Some(Cause::DestinationDropsVersions)) => {
+            "raise max_versions of the destination and move again with overwrite, or delete the source if you don't \
+             need its oldest versions"
+        }
         (Code::TlsFailed, _) if is_for_vault => {
             "pass a private CA as ca_path or with from_env in VAULT_CACERT, or check the certificate's names and dates"
         }

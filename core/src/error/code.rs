@@ -242,7 +242,6 @@ codes! {
     /// baokit reached a state that should be impossible.
     Internal = "INTERNAL", Bug, 500, final, "please report this message as a bug";
 
-    // Append new codes here, so that existing variants keep their discriminants.
     /// The Rust client was called outside a tokio runtime.
     NoRuntime = "NO_RUNTIME", Caller, 500, final, "call it from inside a tokio runtime: #[tokio::main], or Runtime::block_on";
     /// The namespace is sealed, or an administrator has locked it.

@@ -41,7 +41,7 @@ notices! {
         /// The latest version now, or 0 if the secret doesn't exist.
         found: u64,
     },
-    /// A rotation created a secret or key that didn't exist.
+    /// A rotation with `must_exist` turned off, or through a Secrets API, created a secret or key that didn't exist.
     ///
     /// Check the URI. If it is misspelt, the old value is still in use: rotate the right secret, and delete the new
     /// one.
@@ -61,7 +61,7 @@ notices! {
         /// The time until the operation's deadline.
         left: Duration,
     },
-    /// A copy or move of all versions exceeded the destination's `max_versions`, which dropped the oldest copies.
+    /// A copy of all versions exceeded the destination's `max_versions`, which dropped the oldest copies.
     ///
     /// To keep all versions, raise `max_versions` of the destination before you copy.
     VersionsDropped = "VERSIONS_DROPPED" {
@@ -171,7 +171,8 @@ notices! {
         /// The deleted version.
         version: u64,
     },
-    /// A rotation set a key to null, which often comes from an unset variable. A client reports it once per key.
+    /// A rotation with `must_exist` turned off, or through a Secrets API, set a key to null, which often comes from an
+    /// unset variable. A client reports it once per key.
     ///
     /// Rotate the key to the intended value. To store null on purpose, use `write`.
     RotatedToNull = "ROTATED_TO_NULL" {
@@ -218,8 +219,8 @@ notices! {
         message: &'a str,
     },
     /// A rotation replaced a string with an empty one, or with another type. Often a variable was unset, or the value was
-    /// a length or an object around the password. A client reports it once per URI. Through a Secrets API, the service
-    /// reports it.
+    /// a length or an object around the password. Only a rotation with `must_exist` turned off, a recovery, or the step
+    /// `create` can store such a value. A client reports it once per URI. Through a Secrets API, the service reports it.
     ///
     /// Rotate again, to the value itself. Pass a length as the rotation's `length`, or in Java to `generatedRotation`. To
     /// change a key's type on purpose, use `write`.
@@ -228,15 +229,6 @@ notices! {
         uri: &'a str,
         /// What replaced the string, such as `a number`.
         stored: &'a str,
-    },
-    /// A written value contains the text `[redacted]`, which a secret prints as. So a secret was probably put into a
-    /// string without being exposed. A client reports it once per URI, and never for a copy.
-    ///
-    /// Expose the secret before you put it into a string, and write the value again. If you mean that text, ignore the
-    /// warning, or in Rust call `allow_redacted_text`.
-    RedactedTextWritten = "REDACTED_TEXT_WRITTEN" {
-        /// The written URI, or the mount and path; see [`Client::hide_names`](crate::Client::hide_names).
-        uri: &'a str,
     },
 }
 
@@ -278,11 +270,6 @@ impl fmt::Display for Notice<'_> {
                 f,
                 "{uri}: the rotation replaced a string with {stored}; if a variable was unset, or the value was a \
                  length or an object around the password, rotate again with the value itself"
-            ),
-            Self::RedactedTextWritten { uri } => write!(
-                f,
-                "{uri}: the written value contains [redacted], which a secret prints as; expose the secret before you \
-                 put it into a string, and write the value again"
             ),
             Self::NotReached { error, left } => {
                 write!(f, "{error}; retrying for up to {} s ({})", left.as_secs(), self.code())

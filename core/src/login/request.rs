@@ -113,10 +113,10 @@ impl Login {
             }
             Method::Jwt { role } => role.as_deref().map(|role| ("role", role)),
             Method::Certificate { name } => name.as_deref().map(|name| ("name", name)),
-            Method::Aws => return post(&path, &json()?),
+            Method::Aws => return post(&path, json()?.expose()),
             Method::Request => {
                 let (path, body) = split_request(json()?).map_err(|reason| invalid(source, reason))?;
-                return post(path.wire(), &body);
+                return post(path.wire(), body.expose());
             }
         };
         let secret = value.map(|value| (self.method.secret_parameter(), value));

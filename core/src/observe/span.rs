@@ -230,6 +230,7 @@ fn failure_name(kind: FailureKind) -> &'static str {
         | FailureKind::Caller
         | FailureKind::NotSigned
         | FailureKind::NoRuntime
+        | FailureKind::Misconfigured
         | FailureKind::Denied
         | FailureKind::RequestLimit => "local",
     }

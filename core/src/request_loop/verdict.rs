@@ -200,6 +200,7 @@ pub(super) fn classify_failure(spec: &RequestSpec, failure: Failure) -> AttemptE
     let (code, executed, is_retryable) = match failure.kind() {
         FailureKind::ProxyDenied => return AttemptError::at_all_nodes(Executed::No, proxy_denied_error()),
         FailureKind::NoRuntime => (Code::NoRuntime, Executed::No, false),
+        FailureKind::Misconfigured => (Code::InvalidSetting, Executed::No, false),
         FailureKind::NotTls => (Code::TlsFailed, Executed::No, true),
         FailureKind::NotHttp => (Code::ConnectionLost, Executed::Maybe, true),
         FailureKind::Connect => (Code::ServerUnreachable, Executed::No, true),
@@ -230,8 +231,10 @@ pub(super) fn classify_failure(spec: &RequestSpec, failure: Failure) -> AttemptE
         _ if matches!(cause, Some(Cause::WrongHostName | Cause::TldWildcard | Cause::CertificateDates)) => None,
         _ => failure.advice,
     };
-    let is_withheld =
-        matches!(failure.kind(), FailureKind::NotSigned | FailureKind::Denied | FailureKind::RequestLimit);
+    let is_withheld = matches!(
+        failure.kind(),
+        FailureKind::NotSigned | FailureKind::Denied | FailureKind::RequestLimit | FailureKind::Misconfigured
+    );
     let to_reason = if is_withheld { Reason::NotSent } else { Reason::Message };
     let reason = match failure.kind() {
         FailureKind::NotTls => "the port doesn't use TLS".into(),

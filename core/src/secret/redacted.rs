@@ -4,12 +4,11 @@ use std::cell::Cell;
 use std::ops::Deref;
 
 use serde::{Deserialize, Serialize, Serializer};
-use serde_json::Value;
 
-use super::{MAX_DEPTH, SecretValue, find_leaf, is_within_depth};
-use crate::error::{Code, Error, Result};
+use super::SecretValue;
 
-const PLACEHOLDER: &str = "[redacted]";
+/// What a secret prints as, in every language.
+pub(crate) const PLACEHOLDER: &str = "[redacted]";
 
 thread_local! {
     /// Whether an [`ExposeGuard`] exists on this thread. This is a thread-local because serde has no way to pass an
@@ -20,7 +19,7 @@ thread_local! {
 /// A [`SecretValue`] that serialises as `[redacted]`, for structs that are logged or forwarded as JSON.
 ///
 /// To store such a struct, convert it with [`SecretValue::from_serialize`], which keeps the real value. `json!` and
-/// `serde_json::to_value` produce the placeholder, which the Rust client's `write`, `patch` and `rotate` reject.
+/// `serde_json::to_value` produce the placeholder, which every write, patch and rotation rejects.
 ///
 /// ```
 /// # use baokit_core as baokit;
@@ -55,7 +54,7 @@ impl Deref for Redacted {
 
 impl Serialize for Redacted {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        if IS_EXPOSED.get() { self.0.serialize(serializer) } else { serializer.serialize_str(PLACEHOLDER) }
+        if IS_EXPOSED.get() { self.0.expose().serialize(serializer) } else { serializer.serialize_str(PLACEHOLDER) }
     }
 }
 
@@ -92,27 +91,4 @@ impl Drop for ExposeGuard {
     fn drop(&mut self) {
         IS_EXPOSED.set(self.was_exposed);
     }
-}
-
-impl SecretValue {
-    /// Fails if any string in the value is the placeholder of a [`Redacted`]. It is public for the Rust client, and
-    /// isn't part of the stable API.
-    #[doc(hidden)]
-    pub fn reject_placeholder(&self) -> Result<()> {
-        // Searching a very deep value could overflow the stack, and every write rejects it anyway.
-        if !is_within_depth(self.expose(), MAX_DEPTH) {
-            return Ok(());
-        }
-        let Some(pointer) = find_leaf(self.expose(), |leaf| leaf == PLACEHOLDER) else { return Ok(()) };
-        let subject = if pointer.is_empty() { "the value".to_owned() } else { format!("the value at '{pointer}'") };
-        let error = Error::new(Code::InvalidValue).about(subject);
-        Err(error.because("it is the placeholder of a Redacted, and would replace the real value").with_advice(
-            "convert a struct with SecretValue::from_serialize; to store this very text, use Client::allow_redacted_text",
-        ))
-    }
-}
-
-/// Returns `true` if a string contains what printing a secret gives. The value must be within the depth limit.
-pub(crate) fn contains_redacted_text(value: &Value) -> bool {
-    find_leaf(value, |leaf| leaf.as_str().is_some_and(|text| text.contains(PLACEHOLDER))).is_some()
 }

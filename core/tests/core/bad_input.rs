@@ -196,7 +196,7 @@ fn invalid_paths_and_version_lists_are_rejected_locally() {
     assert_error(world.run(client.kv2_write("secret", "app/", &data(), None)), Code::TrailingSlash, &[]);
     assert_error(world.run(client.kv2_patch("secret", "app/", &data(), None)), Code::TrailingSlash, &[]);
     assert_error(world.run(client.kv2_delete_newest("secret", "app/")), Code::TrailingSlash, &[]);
-    assert_error(world.run(client.kv2_delete_key("secret", "app/")), Code::TrailingSlash, &[]);
+    assert_error(world.run(client.kv2_destroy_secret("secret", "app/")), Code::TrailingSlash, &[]);
     assert_error(world.run(client.kv2_versions("secret", "app/")), Code::TrailingSlash, &[]);
     assert_error(client.kv2_list("secret", "a//b"), Code::IllegalSegment, &[]);
 

@@ -113,7 +113,7 @@ fn waiting_reader_succeeds_after_first_reader_times_out() {
         }
         if seen.at < 4 * SECOND { unreachable() } else { secret(1) }
     });
-    let client = world.client(cached(CacheConfig::new(TTL)).deadline(3 * SECOND));
+    let client = world.client(cached(CacheConfig::new(TTL)).timeout(3 * SECOND));
     let late = async {
         world.sleep(2 * SECOND).await;
         client.read(URI).await

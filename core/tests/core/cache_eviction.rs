@@ -61,7 +61,7 @@ fn own_write_or_delete_invalidates_path_including_pinned_entries() {
 #[test]
 fn indeterminate_or_cancelled_write_invalidates_entry() {
     let world = World::new(|seen| if is_read(seen) { secret(1) } else { Reply::Never });
-    let client = world.client(cached(CacheConfig::new(TTL)).deadline(3 * SECOND));
+    let client = world.client(cached(CacheConfig::new(TTL)).timeout(3 * SECOND));
     let data = SecretValue::from(serde_json::json!({"token": "new"}));
     read(&world, &client, URI).unwrap();
     let outcome = world.run(client.kv2_write("secret", "app", &data, None));
@@ -189,7 +189,7 @@ fn stale_entry_is_served_for_outages_but_not_other_errors() {
     ];
     for (reply, expected) in cases {
         let (world, response) = scripted(|| secret(1));
-        let settings = cached(CacheConfig::new(TTL).stale_if_error(STALE)).deadline(5 * SECOND);
+        let settings = cached(CacheConfig::new(TTL).stale_if_error(STALE)).timeout(5 * SECOND);
         let client = world.client(settings);
         read(&world, &client, URI).unwrap();
         response.set(reply);

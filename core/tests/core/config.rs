@@ -6,8 +6,8 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use baokit_core::config::{
-    CacheConfig, Credential, JwtSource, MORE_OPTIONS, Options, Origin, Pem, Proxy, SERVICE_ACCOUNT_TOKEN, Scheme,
-    Settings, SettingsBuilder, WarningCode,
+    CacheConfig, Credential, JwtSource, Origin, Pem, Proxy, SERVICE_ACCOUNT_TOKEN, Scheme, Settings, SettingsBuilder,
+    WarningCode, parse,
 };
 use baokit_core::uri::Provider;
 use baokit_core::{Code, Error};
@@ -34,7 +34,7 @@ fn setters_are_equivalent_to_variables_and_override_them() {
         _ => None,
     };
     let found = Settings::from_lookup(Provider::OpenBao, lookup).unwrap();
-    let built = builder().deadline(Duration::from_secs(12)).allowed_mounts(["secret"]).build().unwrap();
+    let built = builder().timeout(Duration::from_secs(12)).allowed_mounts(["secret"]).build().unwrap();
     assert_eq!(found.describe(), built.describe());
     assert_eq!(
         format!("{:?} {:?}", found.credential(), found.tls()),
@@ -94,37 +94,42 @@ fn text(text: &str) -> Option<String> {
     Some(text.to_owned())
 }
 
-/// The minimal valid options, so that tests can vary one at a time.
-fn minimal_options() -> Options {
-    Options { url: text(URL), token: text("canary-token"), ..Options::default() }
+/// Sets options by name, in order, as a binding does.
+fn with_options(builder: SettingsBuilder, options: &[(&str, &str)]) -> SettingsBuilder {
+    options.iter().fold(builder, |builder, (name, value)| builder.option(name, value))
 }
 
-fn given(options: Options) -> SettingsBuilder {
-    SettingsBuilder::from_options(options, |_| Ok::<_, Infallible>(None)).unwrap()
+fn without_variables(provider: Option<&str>) -> SettingsBuilder {
+    SettingsBuilder::from_environment(provider, |_| Ok::<_, Infallible>(None)).unwrap()
+}
+
+/// The minimal valid options, so that tests can vary one at a time.
+const MINIMAL: &[(&str, &str)] = &[("url", URL), ("token", "canary-token")];
+
+fn given(options: &[(&str, &str)]) -> SettingsBuilder {
+    with_options(without_variables(None), options)
 }
 
 #[test]
 fn options_are_equivalent_to_setters() {
-    let options = Options {
-        provider: text("HashiCorp+KV2"),
-        url: None,
-        urls: Some(vec![URL.to_owned()]),
-        token: text("canary-token"),
-        role_id: text("role"),
-        secret_id: text("canary"),
-        namespace: text("/team/"),
-        ca_pem: text(PEM),
-        client_certificate_pem: text(PEM),
-        client_key_pem: text(PEM),
-        verify_tls: Some(false),
-        timeout: Some(2.5),
-        renewal_threshold: Some(0.0),
-        pool_size: Some(3.0),
-        max_concurrent: Some(4.0),
-        tenant_id: text("acme"),
-        allowed_mounts: Some(vec!["secret".to_owned()]),
-        accept_legacy: Some(true),
-    };
+    let options = [
+        ("url", URL),
+        ("token", "canary-token"),
+        ("role_id", "role"),
+        ("secret_id", "canary"),
+        ("namespace", "/team/"),
+        ("ca_pem", PEM),
+        ("client_certificate_pem", PEM),
+        ("client_key_pem", PEM),
+        ("verify_tls", "false"),
+        ("timeout", "2.5"),
+        ("renewal_threshold", "0"),
+        ("pool_size", "3"),
+        ("max_concurrent", "4"),
+        ("tenant_id", "acme"),
+        ("accept_legacy", "true"),
+    ];
+    let given = with_options(without_variables(Some("HashiCorp+KV2")), &options).allowed_mounts(["secret"]);
     let pem = || Pem::Text(PEM.into());
     let built = Settings::builder(Provider::HashiCorp)
         .urls([URL])
@@ -133,14 +138,14 @@ fn options_are_equivalent_to_setters() {
         .ca(pem())
         .client_certificate(pem(), pem())
         .verify_tls(false)
-        .deadline(Duration::from_millis(2500))
+        .timeout(Duration::from_millis(2500))
         .renewal_threshold(Duration::ZERO)
         .pool_size(3)
         .max_concurrent(4)
         .tenant_id("acme")
         .allowed_mounts(["secret"])
         .accept_legacy(true);
-    let (given, built) = (given(options).build().unwrap(), built.build().unwrap());
+    let (given, built) = (given.build().unwrap(), built.build().unwrap());
     assert_eq!(given.describe(), built.describe());
     assert_eq!(format!("{:?}", given.tenant()), format!("{:?}", built.tenant()));
 }
@@ -155,12 +160,12 @@ fn options_override_lookup_and_lookup_errors_are_returned() {
         _ => Ok(None),
     };
     let healthy = |key: &str| lookup(key).or(Ok::<_, Infallible>(None));
-    let settings = SettingsBuilder::from_options(minimal_options(), healthy).unwrap().build().unwrap();
+    let settings = with_options(SettingsBuilder::from_environment(None, healthy).unwrap(), MINIMAL).build().unwrap();
     assert_eq!((settings.nodes()[0].as_str(), settings.deadline().as_secs()), ("https://bao.example:8200", 12));
     assert!(matches!(settings.credential(), Some(Credential::Token(_))));
     // No `TokenIgnored` warning: only the token from the lookup was ignored, not the explicit one.
     assert!(settings.warnings().is_empty());
-    assert_eq!(SettingsBuilder::from_options(minimal_options(), lookup).unwrap_err(), "VAULT_NAMESPACE");
+    assert_eq!(SettingsBuilder::from_environment(None, lookup).unwrap_err(), "VAULT_NAMESPACE");
 }
 
 #[test]
@@ -171,54 +176,52 @@ fn invalid_setting_error_names_setting_as_caller_spelled_it() {
         (builder().credential(Credential::app_role("canary\n", "canary").unwrap()), "role_id"),
         (builder().ca(Pem::Text("canary".into())), "ca"),
         (builder().client_certificate(Pem::File("/c".into()), Pem::File(String::new())), "client_certificate key"),
-        (builder().deadline(Duration::ZERO), "deadline"),
+        (builder().timeout(Duration::ZERO), "timeout"),
         (builder().max_concurrent(100_001), "max_concurrent"),
     ];
-    let urls = |urls: &[&str]| Some(urls.iter().map(|url| (*url).to_owned()).collect());
-    let cases: [(Options, &str); 25] = [
-        (Options { urls: urls(&[URL]), ..minimal_options() }, "urls"),
-        (Options { url: text("canary"), ..minimal_options() }, "url"),
-        (Options { url: None, urls: urls(&[URL, "canary"]), ..minimal_options() }, "urls, entry 2"),
-        (Options { token: text("canary\n"), ..minimal_options() }, "token"),
-        (Options { role_id: text("canary"), ..minimal_options() }, "secret_id"),
-        (Options { secret_id: text("canary"), ..minimal_options() }, "role_id"),
-        (Options { role_id: text("canary"), secret_id: text(""), ..minimal_options() }, "secret_id"),
-        (Options { namespace: text("a//canary"), ..minimal_options() }, "namespace"),
-        (Options { ca_pem: text("canary"), ..minimal_options() }, "ca_pem"),
-        (Options { client_certificate_pem: text(PEM), ..minimal_options() }, "client_key_pem"),
-        (Options { client_key_pem: text(PEM), ..minimal_options() }, "client_certificate_pem"),
-        (
-            Options { client_certificate_pem: text(PEM), client_key_pem: text("canary"), ..minimal_options() },
-            "client_key_pem",
-        ),
-        (Options { timeout: Some(0.0), ..minimal_options() }, "timeout"),
-        (Options { timeout: Some(-1.0), ..minimal_options() }, "timeout"),
-        (Options { timeout: Some(f64::NAN), ..minimal_options() }, "timeout"),
-        (Options { timeout: Some(f64::INFINITY), ..minimal_options() }, "timeout"),
-        (Options { timeout: Some(86_400.5), ..minimal_options() }, "timeout"),
-        (Options { renewal_threshold: Some(-1.0), ..minimal_options() }, "renewal_threshold"),
-        (Options { renewal_threshold: Some(1e30), ..minimal_options() }, "renewal_threshold"),
-        (Options { pool_size: Some(0.0), ..minimal_options() }, "pool_size"),
-        (Options { pool_size: Some(-1.0), ..minimal_options() }, "pool_size"),
-        (Options { pool_size: Some(1.5), ..minimal_options() }, "pool_size"),
-        (Options { max_concurrent: Some(1e30), ..minimal_options() }, "max_concurrent"),
-        (Options { max_concurrent: Some(f64::NAN), ..minimal_options() }, "max_concurrent"),
-        (Options { max_concurrent: Some(f64::INFINITY), ..minimal_options() }, "max_concurrent"),
+    let option = |name, value| given(MINIMAL).option(name, value);
+    let seconds = |name, seconds| given(MINIMAL).option(name, &parse::seconds_text(seconds));
+    let by_name: [(SettingsBuilder, &str); 25] = [
+        (given(MINIMAL).urls([URL]), "urls"),
+        (option("url", "canary"), "url"),
+        (builder().urls([URL, "canary"]), "urls, entry 2"),
+        (option("token", "canary\n"), "token"),
+        (option("role_id", "canary"), "secret_id"),
+        (option("secret_id", "canary"), "role_id"),
+        (option("role_id", "canary").option("secret_id", ""), "secret_id"),
+        (option("namespace", "a//canary"), "namespace"),
+        (option("ca_pem", "canary"), "ca_pem"),
+        (option("client_certificate_pem", PEM), "client_key_pem"),
+        (option("client_key_pem", PEM), "client_certificate_pem"),
+        (option("client_certificate_pem", PEM).option("client_key_pem", "canary"), "client_key_pem"),
+        (seconds("timeout", 0.0), "timeout"),
+        (seconds("timeout", -1.0), "timeout"),
+        (seconds("timeout", f64::NAN), "timeout"),
+        (seconds("timeout", f64::INFINITY), "timeout"),
+        (seconds("timeout", 86_400.5), "timeout"),
+        (seconds("renewal_threshold", -1.0), "renewal_threshold"),
+        (seconds("renewal_threshold", 1e30), "renewal_threshold"),
+        (option("pool_size", "0"), "pool_size"),
+        (option("pool_size", "-1"), "pool_size"),
+        (option("pool_size", "1.5"), "pool_size"),
+        (option("max_concurrent", "1000000000000000000000000000000"), "max_concurrent"),
+        (option("max_concurrent", "NaN"), "max_concurrent"),
+        (option("max_concurrent", "inf"), "max_concurrent"),
     ];
-    for (builder, name) in cases.map(|(options, name)| (given(options), name)).into_iter().chain(in_code) {
+    for (builder, name) in by_name.into_iter().chain(in_code) {
         let error = build_error(builder);
         assert_eq!((error.code(), error.subject()), (Code::InvalidSetting, Some(name)), "{error}");
         assert!(!error.to_string().contains("canary"), "{error}");
     }
     for timeout in [0.0, -1.0, 1e30, f64::INFINITY, f64::NAN] {
-        let error = build_error(given(Options { timeout: Some(timeout), ..minimal_options() }));
+        let error = build_error(seconds("timeout", timeout));
         assert!(error.to_string().contains("at most 86400"), "{timeout}: {error}");
     }
-    let provider = |name| build_error(given(Options { provider: text(name), ..minimal_options() })).code();
+    let provider = |name| build_error(with_options(without_variables(Some(name)), MINIMAL)).code();
     assert_eq!(provider("openbao+kv1"), Code::UnsupportedEngine);
     assert_eq!(provider("yaml"), Code::UnsupportedEngine);
     assert_eq!(provider(""), Code::InvalidUri);
-    assert_eq!(build_error(given(Options::default())).code(), Code::MissingSetting);
+    assert_eq!(build_error(given(&[])).code(), Code::MissingSetting);
     assert_eq!(build_error(Settings::builder(Provider::OpenBao).urls([URL])).code(), Code::MissingSetting);
     assert_eq!(build_error(builder().urls(Vec::<String>::new())).code(), Code::MissingSetting);
     assert_eq!(build_error(builder().tenant_id("")).subject(), Some("TENANT_ID"));
@@ -278,15 +281,13 @@ fn proxy_redacts_password() {
 #[test]
 fn named_options_are_equivalent_to_setters() {
     let values = [("ca_path", "/ca"), ("tls_server_name", "bao.internal"), ("proxy", "http://proxy.example")];
-    assert_eq!(values.map(|(name, _)| name), MORE_OPTIONS[..3]);
-    let configured = values.iter().fold(given(minimal_options()), |builder, (name, value)| builder.option(name, value));
-    let configured = configured.build().unwrap();
+    let configured = with_options(given(MINIMAL), &values).build().unwrap();
     assert_eq!((configured.tls().ca_setting(), configured.tls().server_name()), ("ca_path", Some("bao.internal")));
     let set = builder().ca(Pem::File("/ca".into())).tls_server_name("bao.internal").proxy("http://proxy.example");
     assert_eq!(configured.describe(), set.build().unwrap().describe());
     for (name, value) in [("ca_path", ""), ("tls_server_name", "a/b"), ("proxy", "ftp://canary"), ("colour", "canary")]
     {
-        let error = build_error(given(minimal_options()).option(name, value));
+        let error = build_error(given(MINIMAL).option(name, value));
         assert_eq!((error.code(), error.subject()), (Code::InvalidSetting, Some(name)));
         assert!(!error.to_string().contains("canary"));
     }
@@ -334,12 +335,8 @@ fn explicit_credential_overrides_environment() {
             let found = variables.iter().find(|(name, _)| *name == key).map(|(_, value)| (*value).to_owned());
             Ok::<_, Infallible>(found)
         };
-        let code = |name| given.iter().find(|(key, _)| *key == name).map(|(_, value)| (*value).to_owned());
-        let (token, role_id, secret_id) = (code("token"), code("role_id"), code("secret_id"));
-        let options = Options { url: text(URL), token, role_id, secret_id, ..Options::default() };
-        let more = given.iter().filter(|(name, _)| MORE_OPTIONS.contains(name));
-        let builder = SettingsBuilder::from_options(options, lookup).unwrap();
-        let settings = more.fold(builder, |builder, (name, value)| builder.option(name, value)).build().unwrap();
+        let builder = SettingsBuilder::from_environment(None, lookup).unwrap().option("url", URL);
+        let settings = with_options(builder, given).build().unwrap();
         assert!(settings.warnings().is_empty(), "{:?}", settings.warnings());
         format!("{:?}", settings.credential().unwrap())
     };
@@ -414,10 +411,7 @@ fn inline_and_namespace_combine_with_credential_in_any_order() {
 
 #[test]
 fn options_configure_cache() {
-    let build = |given: &[(&str, &str)]| {
-        let builder = SettingsBuilder::from_options(minimal_options(), |_| Ok::<_, Error>(None)).unwrap();
-        given.iter().fold(builder, |builder, (name, value)| builder.option(name, value)).build()
-    };
+    let build = |options: &[(&str, &str)]| with_options(given(MINIMAL), options).build();
     let (minute, hour) = (Duration::from_secs(60), Duration::from_secs(3600));
     let whole = CacheConfig::new(minute).stale_if_error(hour);
     for given in
@@ -463,7 +457,7 @@ fn options_configure_userpass_wrapped_secret_id_and_inline() {
         panic!("expected a wrapped secret ID")
     };
     assert_eq!(mount.wire(), "team");
-    let alone = given(Options { token: None, ..minimal_options() }).option("wrapped_secret_id", "canary");
+    let alone = given(&[("url", URL)]).option("wrapped_secret_id", "canary");
     assert_eq!(build_error(alone).subject(), Some("role_id"));
     let inline: Pairs = &[("inline", "true"), ("username", "ada"), ("password", "canary"), ("auth_method", "userpass")];
     assert!(matches!(build(inline).unwrap().credential(), Some(Credential::Inline(..))));
@@ -490,11 +484,11 @@ fn options_configure_userpass_wrapped_secret_id_and_inline() {
 
 #[test]
 fn role_id_without_secret_id_is_accepted_if_auth_method_is_approle() {
-    let alone = || given(Options { token: None, role_id: text("canary"), ..minimal_options() });
+    let alone = || given(&[("url", URL), ("role_id", "canary")]);
     assert_eq!(build_error(alone()).subject(), Some("secret_id"));
     let settings = alone().option("auth_method", "approle").option("auth_mount", "team").build().unwrap();
     assert!(matches!(settings.credential(), Some(Credential::AppRoleId { mount, .. }) if mount.wire() == "team"));
-    let none = given(Options { token: None, ..minimal_options() }).option("auth_method", "none").build().unwrap();
+    let none = given(&[("url", URL)]).option("auth_method", "none").build().unwrap();
     assert!(matches!(none.credential(), Some(Credential::AutoAuth)));
 }
 
@@ -505,8 +499,7 @@ fn mount_mismatch_error_names_option_or_variable_that_was_set() {
         assert_eq!(error.code(), Code::TenantMountMismatch);
         error.to_string()
     };
-    let in_code =
-        subject(given(Options { allowed_mounts: Some(vec!["secret".into()]), ..minimal_options() }).build().unwrap());
+    let in_code = subject(given(MINIMAL).allowed_mounts(["secret"]).build().unwrap());
     assert!(in_code.contains("allowed_mounts") && !in_code.contains("TENANT_ALLOWED_MOUNTS"), "{in_code}");
     let lookup = |key: &str| match key {
         "OPENBAO_URL" => text(URL),

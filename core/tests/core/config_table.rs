@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use baokit_core::config::table::SETTINGS;
-use baokit_core::config::{MORE_OPTIONS, Settings, SettingsBuilder, parse};
+use baokit_core::config::{Settings, SettingsBuilder, parse};
 use baokit_core::uri::Provider;
 
 fn builder() -> SettingsBuilder {
@@ -19,13 +19,6 @@ fn setting_names_and_variables_are_unique() {
         for name in setting.variables.iter().chain([&setting.name]) {
             assert!(seen.insert(name), "{name}");
         }
-    }
-}
-
-#[test]
-fn released_option_names_are_still_accepted() {
-    for name in MORE_OPTIONS {
-        assert!(SETTINGS.iter().any(|setting| setting.name == *name && setting.is_option()), "{name}");
     }
 }
 

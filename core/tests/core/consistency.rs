@@ -255,7 +255,7 @@ fn failing_unwrap_reports_stale_read_without_leaking_token() {
         UNWRAP => errors(400, "wrapping token is not valid or does not exist"),
         _ => json(200, wrap_info(scenario::CANARY_WRAP)),
     });
-    let client = world.client(World::settings(1).deadline(3 * SECOND));
+    let client = world.client(World::settings(1).timeout(3 * SECOND));
     let error = world.run(client.read_with(URI, ReadOptions::new().strong())).unwrap_err();
     assert_eq!((error.code(), error.subject()), (Code::StaleRead, Some("secret/data/app")));
     assert!(error.node().is_some() && error.tries() > 0, "{error}");
@@ -288,7 +288,7 @@ fn plain_read_retried_behind_load_balancer_probes_leader_again() {
 fn unwrapped_response_to_leader_read_is_rejected() {
     for reply in [|| secret(3), || gone(3)] {
         let world = World::new(move |seen| if seen.target == PROBE { errors(500, "standby") } else { reply() });
-        let client = world.client(World::settings(1).deadline(SECOND));
+        let client = world.client(World::settings(1).timeout(SECOND));
         let error = world.run(client.read_with(URI, ReadOptions::new().strong())).unwrap_err();
         assert_eq!(error.code(), Code::StaleRead, "{error}");
         assert!(error.to_string().contains("X-Vault-Wrap-TTL"), "{error}");

@@ -98,7 +98,7 @@ fn credential_with_old_index_is_not_requested_again() {
         true => at_index(user(), "cluster", 5),
         false => at_index(written(1), "cluster", 9),
     });
-    let client = world.client(World::settings(3).deadline(5 * SECOND));
+    let client = world.client(World::settings(3).timeout(5 * SECOND));
     world.run(client.request("POST", "secret/data/app", None)).unwrap();
     world.forget();
     world.run(client.request("GET", CREDS, None)).unwrap();

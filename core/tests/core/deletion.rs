@@ -31,7 +31,7 @@ fn change_without_read_permission_reaches_the_leader_through_a_lagging_standby()
                 "delete" => cluster.world.run(client.delete(uri)),
                 "delete by number" => cluster.world.run(client.delete("openbao+kv2://secret/app?version=1")),
                 "destroy" => cluster.world.run(client.destroy(uri, &[1])),
-                _ => cluster.world.run(client.kv2_delete_key("secret", "app")),
+                _ => cluster.world.run(client.kv2_destroy_secret("secret", "app")),
             };
             result.unwrap();
             assert!(cluster.stored().is_null(), "{change}, {nodes} nodes");
@@ -51,7 +51,7 @@ fn delete_ignored(uri: &str, ignored: usize) -> (Result<(), Code>, usize) {
         _ if deletions > ignored => gone(4),
         _ => secret(4),
     });
-    let client = world.client(World::settings(2).deadline(5 * SECOND));
+    let client = world.client(World::settings(2).timeout(5 * SECOND));
     world.run(client.read(URI)).unwrap();
     let result = world.run(client.delete(uri)).map_err(|error| error.code());
     let sent =
@@ -95,7 +95,7 @@ fn deletion_of_a_new_secret_waits_for_standbys_that_would_ignore_it() {
 
 /// Deletes the secret within `timeout`, and returns when the request was sent.
 fn deletion_sent_at(cluster: &Cluster, timeout: Duration) -> Duration {
-    let client = cluster.world.client(World::settings(1).credential(Credential::token(ROOT)).deadline(timeout));
+    let client = cluster.world.client(World::settings(1).credential(Credential::token(ROOT)).timeout(timeout));
     cluster.world.run(client.delete("openbao+kv2://secret/app")).unwrap();
     cluster.world.seen().iter().find(|seen| seen.method == Method::Delete).unwrap().at
 }
@@ -121,7 +121,7 @@ fn hanging_health_endpoint_fails_neither_deletions_nor_reads() {
         let cluster = Cluster::with_secret(Server::V2_6);
         cluster.set_leader(Leader::At(1));
         cluster.proxy(|seen, _| seen.target.starts_with("/v1/sys/health").then_some(Reply::Never));
-        let client = cluster.world.client(World::settings(1).credential(Credential::token(ROOT)).deadline(timeout));
+        let client = cluster.world.client(World::settings(1).credential(Credential::token(ROOT)).timeout(timeout));
         for _ in 0..2 {
             cluster.write(serde_json::json!({"a": "2"}));
             cluster.world.run(client.delete("openbao+kv2://secret/app")).unwrap();

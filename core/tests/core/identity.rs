@@ -247,7 +247,7 @@ fn error_for_an_interactive_method_names_the_stored_login() {
 #[test]
 fn deadline_interrupts_silent_issuer() {
     let cloud = Cloud::new(|_| Reply::Never);
-    assert_eq!(cloud.log_in(identity("gcp").deadline(SECOND)).unwrap_err().code(), Code::DeadlineExceeded);
+    assert_eq!(cloud.log_in(identity("gcp").timeout(SECOND)).unwrap_err().code(), Code::DeadlineExceeded);
     assert_eq!(cloud.world.elapsed(), SECOND);
 }
 

@@ -37,7 +37,7 @@ fn server() -> World {
 }
 
 fn settings(mounts: &[&str]) -> SettingsBuilder {
-    World::settings(1).allowed_mounts(mounts.iter().copied().chain(["secret"])).deadline(2 * SECOND)
+    World::settings(1).allowed_mounts(mounts.iter().copied().chain(["secret"])).timeout(2 * SECOND)
 }
 
 fn code<T>(result: Result<T>) -> Option<Code> {

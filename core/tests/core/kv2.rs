@@ -120,7 +120,7 @@ fn delete_undelete_and_destroy_are_resent_if_not_applied() {
             _ if count < 2 => before(),
             _ => after(),
         });
-        let client = world.client(World::settings(2).deadline(5 * SECOND));
+        let client = world.client(World::settings(2).timeout(5 * SECOND));
         let result = match endpoint {
             "undelete" => world.run(client.kv2_undelete("secret", "app", &[2])),
             "destroy" => world.run(client.kv2_destroy("secret", "app", &[2])),
@@ -143,7 +143,7 @@ fn destroyed() -> Reply {
 }
 
 #[test]
-fn undelete_destroy_and_delete_key_skip_verification_with_index() {
+fn undelete_destroy_and_destroy_secret_skip_verification_with_index() {
     let world =
         World::wrapping(|seen| at_index(if seen.method == Method::Get { secret(2) } else { json(204, "") }, "c", 7));
     let client = world.client(World::settings(3));
@@ -151,8 +151,8 @@ fn undelete_destroy_and_delete_key_skip_verification_with_index() {
     world.forget();
     world.run(client.kv2_undelete("secret", "app", &[2])).unwrap();
     world.run(client.kv2_destroy("secret", "app", &[1])).unwrap();
-    world.run(client.kv2_delete_key("secret", "app")).unwrap();
-    assert_eq!(world.seen().len(), 3);
+    world.run(client.kv2_destroy_secret("secret", "app")).unwrap();
+    assert_eq!(world.seen().len(), 4, "one request each, and one for the stage");
 }
 
 #[test]
@@ -191,17 +191,17 @@ fn deleted_key_reads_as_not_found_without_warning() {
         _ => nothing(),
     });
     world.run(client.kv2_read("secret", "app", None, ReadOptions::new())).unwrap();
-    world.run(client.kv2_delete_key("secret", "app")).unwrap();
+    world.run(client.kv2_destroy_secret("secret", "app")).unwrap();
     let read = client.kv2_read("secret", "app", None, ReadOptions::new());
     assert_eq!(code(world.run(read)).unwrap_err(), Code::SecretNotFound);
     assert_eq!(world.notices(), [""; 0]);
-    assert_eq!(sent(&world), ["DELETE metadata/app "]);
+    assert_eq!(sent(&world), ["DELETE metadata/app ", "DELETE metadata/app.baokit-stage "]);
 }
 
 #[test]
-fn delete_key_is_resent_only_if_original_secret_remains() {
+fn destroy_secret_is_resent_only_if_original_secret_remains() {
     let (world, client) = losing(|seen| seen.method == Method::Delete, |_| secret(3)).and_client(2);
-    assert_eq!(code(world.run(client.kv2_delete_key("secret", "app"))), Err(Code::Indeterminate));
+    assert_eq!(code(world.run(client.kv2_destroy_secret("secret", "app"))), Err(Code::Indeterminate));
     assert_eq!(sent(&world).len(), 1);
 
     let behind = |created: &'static str| {
@@ -211,14 +211,14 @@ fn delete_key_is_resent_only_if_original_secret_remains() {
                 deletions += 1;
                 json(204, "")
             }
-            _ if deletions == 2 && seen.target == "/v1/sys/wrapping/wrap" => json(200, "{}"),
-            _ if deletions == 2 => nothing(),
+            _ if deletions >= 2 && seen.target == "/v1/sys/wrapping/wrap" => json(200, "{}"),
+            _ if deletions >= 2 => nothing(),
             _ => holding(3, "x", if deletions == 0 { EPOCH } else { created }),
         });
         world.run(client.kv2_read("secret", "app", None, ReadOptions::new())).unwrap();
-        (code(world.run(client.kv2_delete_key("secret", "app"))), sent(&world).len())
+        (code(world.run(client.kv2_destroy_secret("secret", "app"))), sent(&world).len())
     };
-    assert_eq!(behind(EPOCH), (Ok(()), 2));
+    assert_eq!(behind(EPOCH), (Ok(()), 3), "twice for the secret, and once for its stage");
     assert_eq!(behind(LATER), (Err(Code::Indeterminate), 1), "a recreated key is not deleted");
 }
 
@@ -312,7 +312,7 @@ fn not_found_on_patch_is_confirmed_by_leader_read() {
             (_, _, true) => strong(),
             _ => secret(3),
         });
-        let client = world.client(World::settings(2).deadline(5 * SECOND));
+        let client = world.client(World::settings(2).timeout(5 * SECOND));
         code(world.run(client.kv2_patch("secret", "app", &changes(), None))).map(|change| change.new_version)
     };
     assert_eq!(run(|| gone(3)), Err(Code::SecretDeleted));
@@ -321,7 +321,7 @@ fn not_found_on_patch_is_confirmed_by_leader_read() {
 
 /// Patches (if `merges`) or writes metadata with a new client.
 fn change(world: &World, cas: Option<u64>, merges: bool) -> Result<(), Code> {
-    let client = world.client(World::settings(2).deadline(5 * SECOND));
+    let client = world.client(World::settings(2).timeout(5 * SECOND));
     code(match merges {
         true => world.run(client.kv2_patch_metadata("secret", "app", &owner(), cas)),
         false => world.run(client.kv2_write_metadata("secret", "app", &owner(), cas)),
@@ -477,7 +477,7 @@ fn destroy_or_undelete_is_indeterminate_if_one_version_is_unconfirmed() {
         _ if seen.target.contains("version=100") => nothing(),
         _ => secret(3),
     });
-    let client = world.client(World::settings(2).deadline(5 * SECOND));
+    let client = world.client(World::settings(2).timeout(5 * SECOND));
     let error = world.run(client.kv2_destroy("secret", "app", &[3, 100])).unwrap_err();
     assert_eq!(error.code(), Code::Indeterminate);
 

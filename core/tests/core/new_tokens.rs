@@ -105,7 +105,7 @@ fn token_that_is_never_accepted_is_reported_after_five_seconds_and_two_logins() 
 #[test]
 fn short_timeout_leaves_time_to_find_the_cause() {
     let world = lagging(3600 * SECOND, 0);
-    let error = list(&world, &world.client(World::app_role(1).deadline(2 * SECOND))).unwrap_err();
+    let error = list(&world, &world.client(World::app_role(1).timeout(2 * SECOND))).unwrap_err();
     assert!(error.to_string().contains("token_bound_cidrs"), "{error}");
 }
 

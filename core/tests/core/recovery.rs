@@ -108,7 +108,7 @@ fn reads_writes_and_logins_share_probe_rate_limit() {
 #[test]
 fn long_outage_fails_operations_at_deadline_with_cause() {
     let world = World::new(|_| errors(503, "Vault is sealed"));
-    let client = world.client(World::settings(2).max_concurrent(1000).deadline(5 * SECOND));
+    let client = world.client(World::settings(2).max_concurrent(1000).timeout(5 * SECOND));
     let results = world.run_all((0..100).map(|i| {
         let (client, world) = (&client, &world);
         async move {
@@ -128,7 +128,7 @@ fn long_outage_fails_operations_at_deadline_with_cause() {
 #[test]
 fn unresponsive_nodes_do_not_block_past_deadline() {
     let world = World::new(|_| Reply::Never);
-    let client = world.client(World::settings(3).max_concurrent(1000).deadline(8 * SECOND));
+    let client = world.client(World::settings(3).max_concurrent(1000).timeout(8 * SECOND));
     let results = world.run_all((0..100).map(|i| {
         let (client, world) = (&client, &world);
         async move {
@@ -232,7 +232,7 @@ fn health_and_pinned_calls_bypass_open_circuit_without_closing_it() {
         false if seen.target.contains("sys/mounts") => json(200, r#"{"data":{}}"#),
         false => errors(503, "Vault is sealed"),
     });
-    let client = world.client(World::settings(2).deadline(4 * SECOND));
+    let client = world.client(World::settings(2).timeout(4 * SECOND));
     let results = world.run_all((0..3).map(|i| {
         let (client, world) = (&client, &world);
         async move {
@@ -276,7 +276,7 @@ fn close_wakes_operations_waiting_for_recovery() {
 #[test]
 fn retry_budget_allows_100_retries_then_20_per_second() {
     let world = World::new(|_| errors(500, "boom"));
-    let client = world.client(World::settings(3).max_concurrent(1000).deadline(10 * SECOND));
+    let client = world.client(World::settings(3).max_concurrent(1000).timeout(10 * SECOND));
     let results = world.run_all((0..1000).map(|_| read(&client)));
     let codes: Vec<_> = results.iter().map(|result| result.as_ref().unwrap_err().code()).collect();
     assert!(codes.iter().all(|code| *code == Code::ServerError), "{codes:?}");
@@ -326,7 +326,7 @@ fn denial_is_confirmed_by_exactly_one_other_node() {
 #[test]
 fn unconfirmed_denial_is_returned_at_deadline() {
     let world = World::new(|_| permission_denied());
-    let client = world.client(World::settings(2).max_concurrent(1000).deadline(2 * SECOND));
+    let client = world.client(World::settings(2).max_concurrent(1000).timeout(2 * SECOND));
     let results = world.run_all((0..1000).map(|_| read(&client)));
     let codes: Vec<_> = results.iter().map(|result| result.as_ref().unwrap_err().code()).collect();
     assert!(codes.iter().all(|code| *code == Code::PermissionDenied), "{:?}", codes.last());
@@ -377,7 +377,7 @@ fn unseal_is_not_delayed_by_open_circuit() {
         _ if sealed.get() => errors(503, "Vault is sealed"),
         _ => secret(1),
     });
-    let client = world.client(World::settings(3).deadline(3 * SECOND));
+    let client = world.client(World::settings(3).timeout(3 * SECOND));
     assert_eq!(world.run(client.read(URI)).unwrap_err().code(), Code::ServerSealed);
     let started = world.elapsed();
     let node = client.sys().at("http://127.0.0.1:2").unwrap();
@@ -390,12 +390,12 @@ fn unseal_is_not_delayed_by_open_circuit() {
 fn retry_behind_load_balancer_uses_new_connection() {
     // The load balancer would keep routing the same connection to a sealed node.
     let world = World::new(|_| errors(503, "Vault is sealed"));
-    let client = world.client(World::settings(1).deadline(3 * SECOND));
+    let client = world.client(World::settings(1).timeout(3 * SECOND));
     assert_eq!(world.run(client.read(URI)).unwrap_err().code(), Code::ServerSealed);
     let closed: Vec<_> = world.seen().iter().map(|seen| seen.closes).collect();
     assert!(closed.len() > 2 && !closed[0] && closed[1..].iter().all(|closes| *closes), "{closed:?}");
 
     let world = World::new(|_| errors(503, "Vault is sealed"));
-    let client = world.client(World::settings(3).deadline(3 * SECOND));
+    let client = world.client(World::settings(3).timeout(3 * SECOND));
     assert!(world.run(client.read(URI)).is_err() && world.seen().iter().all(|seen| !seen.closes));
 }

@@ -20,7 +20,7 @@ fn data() -> SecretValue {
 fn unresponsive_server_fails_call_at_deadline() {
     for seconds in [1, 4, 12, 30] {
         let world = World::new(|_| Reply::Never).with_status(|| Reply::Never);
-        let client = world.client(World::settings(1).deadline(seconds * SECOND));
+        let client = world.client(World::settings(1).timeout(seconds * SECOND));
         let error = world.run(client.read(URI)).unwrap_err();
         assert_eq!(error.code(), Code::DeadlineExceeded);
         assert!(world.elapsed() <= seconds * SECOND, "{:?}", world.elapsed());
@@ -62,7 +62,7 @@ fn non_idempotent_request_waits_for_the_deadline_unless_a_read_can_check_it() {
 #[test]
 fn attempt_timeout_grows_each_round_if_all_nodes_hang() {
     let world = World::new(|_| Reply::Never);
-    let client = world.client(World::settings(3).deadline(20 * SECOND));
+    let client = world.client(World::settings(3).timeout(20 * SECOND));
     assert_eq!(world.run(client.read(URI)).unwrap_err().code(), Code::DeadlineExceeded);
     let at: Vec<_> = world.seen().iter().map(|seen| seen.at.as_secs_f64().round()).collect();
     assert_eq!(at[..4], [0.0, 1.0, 2.0, 3.0]);
@@ -85,7 +85,7 @@ fn attempt_timeout_adapts_to_slow_nodes() {
 #[test]
 fn every_node_is_tried_before_first_backoff() {
     let world = World::new(|_| Reply::Fail(FailureKind::Connect));
-    let client = world.client(World::settings(3).deadline(2 * SECOND));
+    let client = world.client(World::settings(3).timeout(2 * SECOND));
     let error = world.run(client.read(URI)).unwrap_err();
     assert_eq!(error.code(), Code::ServerUnreachable);
     let seen = world.seen();
@@ -275,7 +275,7 @@ fn known_cause_is_reported_if_last_attempt_hits_deadline() {
         count += 1;
         if count < 3 { errors(503, "Vault is sealed") } else { Reply::Never }
     });
-    let error = world.run(world.client(World::settings(1).deadline(SECOND)).read(URI)).unwrap_err();
+    let error = world.run(world.client(World::settings(1).timeout(SECOND)).read(URI)).unwrap_err();
     assert_eq!((error.code(), error.tries()), (Code::ServerSealed, 3));
 }
 
@@ -416,7 +416,7 @@ fn invalid_responses_are_reported_as_malformed() {
 fn concurrency_is_limited_and_queueing_counts_against_deadline() {
     let world = World::slow(|_| (2 * SECOND, secret(1)));
     let settings = World::settings(1).renewal_threshold(Duration::ZERO);
-    let client = world.client(settings.max_concurrent(2).deadline(5 * SECOND));
+    let client = world.client(settings.max_concurrent(2).timeout(5 * SECOND));
     let results = world.run_all((0..6).map(|_| client.read(URI)));
     assert_eq!(world.most_in_flight(), 2);
     let codes: Vec<_> =
@@ -428,7 +428,7 @@ fn concurrency_is_limited_and_queueing_counts_against_deadline() {
 #[test]
 fn queued_operation_is_not_starved_by_later_ones() {
     let world = World::new(|_| secret(1));
-    let client = world.client(World::settings(1).max_concurrent(1).deadline(SECOND));
+    let client = world.client(World::settings(1).max_concurrent(1).timeout(SECOND));
     let results = world.run_all((0..2).map(|i| {
         let client = &client;
         async move {

@@ -41,7 +41,7 @@ async fn change(client: &Client<World>, kind: usize, path: &str) -> Result<(), E
         2 => client.kv2_undelete("secret", path, &[1]).await,
         3 => client.kv2_destroy("secret", path, &[1]).await,
         4 => client.kv2_delete_newest("secret", path).await,
-        5 => client.kv2_delete_key("secret", path).await,
+        5 => client.kv2_destroy_secret("secret", path).await,
         _ => client.request("POST", &format!("secret/metadata/{path}"), Some(&value!({}).into())).await.map(drop),
     }
 }
@@ -164,7 +164,7 @@ fn cancelled_write_releases_secret_lock() {
 #[test]
 fn queueing_counts_against_deadline_and_error_names_outage() {
     let world = World::slow(|seen| (2 * SECOND, served(seen)));
-    let client = world.client(World::settings(1).deadline(5 * SECOND));
+    let client = world.client(World::settings(1).timeout(5 * SECOND));
     let results = world.run_all((0..4).map(|_| change(&client, 0, "app/api")));
     let codes: Vec<_> = results.iter().map(|result| result.as_ref().map_err(Error::code)).collect();
     // The third change was sent and timed out. The last was never sent.
@@ -172,7 +172,7 @@ fn queueing_counts_against_deadline_and_error_names_outage() {
     assert_eq!((world.elapsed(), sent(&world).len()), (5 * SECOND, 3));
 
     let world = World::new(|_| errors(500, "local node not active but active cluster node not found"));
-    let client = world.client(World::settings(1).deadline(5 * SECOND));
+    let client = world.client(World::settings(1).timeout(5 * SECOND));
     for result in world.run_all((0..20).map(|_| change(&client, 3, "app/api"))) {
         let error = result.unwrap_err();
         assert_eq!(error.code(), Code::NoLeader, "{error}");

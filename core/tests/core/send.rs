@@ -18,7 +18,7 @@ const PEM: &str = "-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----"
 
 fn client_with_reply(reply: fn() -> Reply) -> (World, Client<World>) {
     let world = World::new(move |_| reply());
-    let client = world.client(World::settings(1).deadline(5 * SECOND));
+    let client = world.client(World::settings(1).timeout(5 * SECOND));
     (world, client)
 }
 
@@ -143,7 +143,7 @@ fn as_received_returns_any_status_after_usual_retries() {
 fn slow_credential_and_certificate_requests_are_sent_once() {
     for (method, path) in [("GET", "database/creds/app"), ("POST", "team/pki/issue/web")] {
         let world = World::slow(|_| (8 * SECOND, json(200, "{}")));
-        let client = world.client(World::settings(3).deadline(20 * SECOND));
+        let client = world.client(World::settings(3).timeout(20 * SECOND));
         world.run(client.request(method, path, None)).unwrap();
         assert_eq!(world.seen().len(), 1, "{path}");
     }
@@ -156,7 +156,7 @@ fn as_received_does_not_return_earlier_error_if_retry_times_out() {
         attempts += 1;
         if attempts == 1 { errors(503, "Vault is sealed") } else { Reply::Never }
     });
-    let client = world.client(World::settings(1).deadline(2 * SECOND));
+    let client = world.client(World::settings(1).timeout(2 * SECOND));
     let request = ApiRequest::new("POST", "secret/data/app").as_received();
     assert_eq!(world.run(client.send(&request)).unwrap_err().code(), Code::Indeterminate);
 }
@@ -230,7 +230,7 @@ fn after_failover(settings: fn(usize) -> SettingsBuilder) -> (World, Client<Worl
         ("/v1/sys/storage/raft/snapshot", _) => (8 * SECOND, snapshot(SNAPSHOT)),
         _ => (Duration::ZERO, json(200, "{}")),
     });
-    let client = world.client(settings(3).deadline(20 * SECOND));
+    let client = world.client(settings(3).timeout(20 * SECOND));
     world.run(client.send(&ApiRequest::new("GET", "sys/mounts").without_token())).unwrap();
     assert_eq!(world.node_indexes(), [1, 2]);
     world.forget();
@@ -257,7 +257,7 @@ fn node_specific_requests_do_not_fail_over() {
     for (method, path) in [("GET", "sys/seal-status"), ("PUT", "sys/unseal")] {
         let world =
             World::new(|seen| if seen.node_index() == 1 { Reply::Fail(FailureKind::Connect) } else { json(200, "{}") });
-        let client = world.client(World::settings(3).deadline(2 * SECOND));
+        let client = world.client(World::settings(3).timeout(2 * SECOND));
         assert_eq!(world.run(client.request(method, path, None)).unwrap_err().code(), Code::ServerUnreachable);
         assert!(world.node_indexes().iter().all(|node| *node == 1), "{path}");
     }

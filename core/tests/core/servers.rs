@@ -68,7 +68,7 @@ fn non_retryable_errors_fail_immediately_with_advice() {
     }
     // A non-HTTP response is retried, since the failure may be transient.
     let world = World::new(|_| Reply::Fail(FailureKind::NotHttp));
-    let error = world.run(world.client(World::settings(1).deadline(SECOND)).read(URI)).unwrap_err();
+    let error = world.run(world.client(World::settings(1).timeout(SECOND)).read(URI)).unwrap_err();
     assert!(error.code() == Code::ConnectionLost && error.to_string().contains("use https://"), "{error}");
 }
 

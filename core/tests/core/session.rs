@@ -51,7 +51,7 @@ fn isolated_tasks_share_one_login_without_waking_each_other() {
 #[test]
 fn isolated_task_waiting_for_permit_times_out_at_deadline() {
     let world = World::of_isolated_tasks(|_| Reply::Never);
-    let client = world.client(World::settings(1).max_concurrent(1).deadline(SECOND));
+    let client = world.client(World::settings(1).max_concurrent(1).timeout(SECOND));
     let codes: Vec<_> =
         world.run_all([client.read(URI), client.read(URI)]).into_iter().map(|r| r.unwrap_err().code()).collect();
     assert_eq!((codes, world.elapsed()), (vec![Code::DeadlineExceeded; 2], SECOND));
@@ -94,7 +94,7 @@ fn waiter_with_later_deadline_retries_throttled_login() {
         true => (Duration::ZERO, logged_in(1, 3600)),
         false => (Duration::ZERO, secret(1)),
     });
-    let client = world.client(World::app_role(1).deadline(5 * SECOND));
+    let client = world.client(World::app_role(1).timeout(5 * SECOND));
     let results = world.run_all((0..2).map(|i| {
         let (client, world) = (&client, &world);
         async move {
@@ -217,7 +217,7 @@ fn static_token_is_still_used_after_its_lease_duration() {
 #[test]
 fn waiters_time_out_at_deadline_if_login_hangs() {
     let world = World::new(|_| Reply::Never);
-    let client = world.client(World::app_role(1).deadline(8 * SECOND));
+    let client = world.client(World::app_role(1).timeout(8 * SECOND));
     let start = world.elapsed();
     let errors: Vec<Error> =
         world.run_all((0..10).map(|_| client.read(URI))).into_iter().map(Result::unwrap_err).collect();

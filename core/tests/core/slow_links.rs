@@ -53,7 +53,7 @@ fn notices(world: &World, code: &str) -> usize {
 fn slow_read_succeeds_and_the_next_takes_one_request() {
     for (nodes, seconds, timeout) in [(1, 8, 30), (3, 8, 30), (64, 8, 30), (1, 12, 30), (3, 35, 120)] {
         let world = World::slow(move |_| (seconds * SECOND, secret(1))).with_status(|| Reply::Never);
-        let client = world.client(World::settings(nodes).deadline(timeout * SECOND));
+        let client = world.client(World::settings(nodes).timeout(timeout * SECOND));
         world.run(client.read(URI)).unwrap();
         world.forget();
         assert_eq!((timed_read(&world, &client).1, world.seen().len()), (seconds * SECOND, 1));
@@ -256,7 +256,7 @@ fn read_many_serves_stale_values_without_waiting_for_each() {
 #[test]
 fn read_many_that_is_too_large_for_its_timeout_says_so() {
     let world = World::slow(|_| (MILLISECOND * 110, at_index(secret(1), "c", 7)));
-    let client = world.client(World::settings(1).deadline(2 * SECOND));
+    let client = world.client(World::settings(1).timeout(2 * SECOND));
     let results = world.run(client.read_many(&uris(3000))).unwrap();
     assert_eq!((world.elapsed(), world.notices()), (2 * SECOND, Vec::new()));
     let messages: Vec<_> = results.iter().filter_map(|result| Some(result.as_ref().err()?.to_string())).collect();
@@ -356,7 +356,7 @@ fn paused_leader_does_not_get_longer_attempts_while_other_nodes_respond() {
         _ if seen.at < 20 * SECOND => errors(500, "local node not active but active cluster node not found"),
         _ => written(2),
     });
-    let client = world.client(World::settings(3).deadline(120 * SECOND));
+    let client = world.client(World::settings(3).timeout(120 * SECOND));
     world.run(client.kv2_write("secret", "app", &SecretValue::from(value!({"a": "1"})), Some(1))).unwrap();
     assert!(world.seen().windows(2).all(|pair| pair[1].at - pair[0].at <= 5 * SECOND));
 }
@@ -377,7 +377,7 @@ fn second_read_succeeds_if_the_timeout_allows_only_one_attempt() {
         let world = World::slow(move |seen| {
             (MILLISECOND * if seen.at < SECOND { 1 } else { milliseconds }, at_index(secret(1), "c", 7))
         });
-        let client = world.client(World::settings(nodes).deadline(timeout * SECOND));
+        let client = world.client(World::settings(nodes).timeout(timeout * SECOND));
         world.run(client.read(URI)).unwrap();
         let succeeds = |_| {
             world.pass(5);
@@ -397,7 +397,7 @@ fn connection_of_a_slow_retry_stays_open() {
 #[test]
 fn first_read_without_time_for_the_leader_falls_back_and_warns() {
     let world = World::slow(|_| (4 * SECOND, at_index(secret(1), "c", 7)));
-    let client = world.client(World::settings(1).deadline(7 * SECOND));
+    let client = world.client(World::settings(1).timeout(7 * SECOND));
     assert_eq!((timed_read(&world, &client).1, notices(&world, "LEADER_UNAVAILABLE")), (7 * SECOND, 1));
     assert_eq!((timed_read(&world, &client).1, notices(&world, "LEADER_AVAILABLE")), (4 * SECOND, 1));
 }
@@ -408,7 +408,7 @@ fn write_that_times_out_does_not_cost_the_next_read_its_fallback() {
         let needs_leader = seen.method != Method::Get || is_forwarded(seen);
         if seen.at > SECOND && needs_leader { Reply::Never } else { at_index(secret(1), "c", 7) }
     });
-    let client = world.client(World::settings(1).deadline(10 * SECOND));
+    let client = world.client(World::settings(1).timeout(10 * SECOND));
     world.run(client.read(URI)).unwrap();
     world.pass(2);
     world.run(client.kv2_write("secret", "app", &SecretValue::from(value!({"a": "1"})), Some(1))).unwrap_err();

@@ -69,7 +69,7 @@ fn slow_cluster_is_not_flooded_with_retries() {
             let response = if seen.method == Method::Get { secret(1) } else { written(2) };
             (Duration::from_millis(milliseconds), response)
         });
-        let client = world.client(World::settings(3).max_concurrent(10_000).deadline(deadline * SECOND));
+        let client = world.client(World::settings(3).max_concurrent(10_000).timeout(deadline * SECOND));
         let results = world.run_all((0..1000).map(|i| {
             let (world, client) = (&world, &client);
             async move {
@@ -129,7 +129,7 @@ fn read_fails_over_within_one_second_despite_old_node_failures() {
 #[test]
 fn leader_reads_are_rate_limited_while_cluster_has_no_leader() {
     let world = World::new(|seen| if seen.method == Method::Get { nothing() } else { errors(500, NO_LEADER) });
-    let client = world.client(World::settings(3).max_concurrent(10_000).deadline(OUTAGE));
+    let client = world.client(World::settings(3).max_concurrent(10_000).timeout(OUTAGE));
     let results =
         world.run_all((0..50).map(|_| async { client.read_with(URI, ReadOptions::new().strong()).await.map(drop) }));
     assert!(failures(&results).iter().all(|code| *code == Code::StaleRead));
@@ -199,6 +199,6 @@ fn calls_with_a_short_timeout_recover_from_a_long_outage_at_a_slow_server() {
         true => (SECOND / 100, errors(503, "Vault is sealed")),
         false => (SECOND * 7 / 10, secret(1)),
     });
-    let client = world.client(World::settings(1).deadline(2 * SECOND));
+    let client = world.client(World::settings(1).timeout(2 * SECOND));
     assert!((0..32).any(|_| world.run(read(&client)).is_ok()) && world.elapsed() > end);
 }

@@ -13,7 +13,7 @@ use crate::scenario::{EPOCH, Reply, SECOND, World, holding, json, leader_status,
 use crate::slow_servers::{URI, scripted, send_times, write};
 
 fn api_client(world: &World, timeout: u32) -> Client<World> {
-    world.client(World::settings(1).secrets_api("https://api.example").deadline(timeout * SECOND))
+    world.client(World::settings(1).secrets_api("https://api.example").timeout(timeout * SECOND))
 }
 
 /// Returns the seconds after the call's start at which it sent a request.

@@ -26,7 +26,7 @@ fn leader(address: &str, is_self: bool) -> Reply {
 #[test]
 fn pinned_call_never_fails_over() {
     let world = World::new(|_| Reply::Fail(FailureKind::Connect));
-    let client = world.client(World::settings(3).deadline(3 * SECOND));
+    let client = world.client(World::settings(3).timeout(3 * SECOND));
     let error = world.run(client.sys().at("http://127.0.0.1:2").unwrap().mounts()).unwrap_err();
     assert_eq!(error.code(), Code::ServerUnreachable);
     assert!(world.seen().len() > 1, "the call is retried");

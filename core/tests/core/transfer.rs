@@ -37,7 +37,7 @@ fn sent(world: &World) -> Vec<String> {
 }
 
 fn client(world: &World) -> Client<World> {
-    world.client(World::settings(2).deadline(5 * SECOND))
+    world.client(World::settings(2).timeout(5 * SECOND))
 }
 
 #[track_caller]
@@ -288,7 +288,7 @@ fn delete_copied_keeps_recreated_source() {
     let (world, client) = five_versions(|_| false);
     world.run(async {
         let copied = client.copy_with(FROM, TO, CopyOptions::new().all_versions(true)).await.unwrap();
-        client.kv2_delete_key("secret", "from").await.unwrap();
+        client.kv2_destroy_secret("secret", "from").await.unwrap();
         for version in 1..=2 {
             client.write(FROM, value!({ "n": version })).await.unwrap();
         }
@@ -309,7 +309,7 @@ fn move_keeps_source_that_was_recreated_meanwhile() {
         _ if is_copied => holding(1, "another", "2026-03-01T00:00:00Z"),
         _ => secret(1),
     });
-    let client = world.client(World::settings(1).deadline(3 * SECOND));
+    let client = world.client(World::settings(1).timeout(3 * SECOND));
     let error = world.run(client.move_to(FROM, TO, false)).unwrap_err();
     assert_eq!(error.code(), Code::CasConflict, "{error}");
     assert!(!world.targets().iter().any(|target| target.contains("/delete/")), "nothing was deleted");

@@ -235,7 +235,7 @@ fn deletions_are_reported_by_next_change_but_not_next_version() {
                 1 => client.delete(URI).await?,
                 2 => client.undelete(URI, &[1]).await?,
                 3 => client.destroy(URI, &[1]).await?,
-                5 => client.kv2_delete_key("secret", "app").await?,
+                5 => client.kv2_destroy_secret("secret", "app").await?,
                 _ => {
                     client.write(URI, serde_json::json!({"token": "x"})).await?;
                 }

@@ -129,7 +129,7 @@ fn stale_value_is_served_when_an_outage_uses_up_the_subrequests() {
 fn cloudflare_tls_errors_name_the_certificate_to_waiting_calls_too() {
     for status in [525, 526] {
         let world = worker(FREE_PLAN, move |_| error_page(status));
-        let client = world.client(World::settings(1).deadline(SECOND / 10));
+        let client = world.client(World::settings(1).timeout(SECOND / 10));
         for was_sent in [true, false] {
             let error = world.run(client.read(URI)).unwrap_err();
             assert_eq!(error.tries() > 0, was_sent);

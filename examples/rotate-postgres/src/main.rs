@@ -64,7 +64,8 @@ async fn run() -> Result<()> {
 
     let roles = TwoRoles::new(postgres.admin().clone());
     roles.set_up().await?;
-    let first = client.rotate_applied(SECRET, &to_the_other_role(client.rotation()), &roles).await?;
+    // Only the first rotation may create the secret. Later, a missing secret is a mistake.
+    let first = client.rotate_applied(SECRET, &to_the_other_role(client.rotation().or_create()), &roles).await?;
     step("secret", &format!("{SECRET} is version {}, for {}", first.new_version, user(&client).await?));
     let pool = Pool::start(CLIENTS, &client, SECRET, &roles);
     pool.all_on(first.new_version).await?;

@@ -110,7 +110,7 @@ async fn service(admin: &Client, url: &str, name: &str, mut role: Value) -> Secr
     let (role_id, secret_id) = (roles.role_id(name).await.unwrap(), roles.secret_id(name).await.unwrap().secret_id);
     let credential = Credential::app_role(role_id.expose_str().unwrap(), secret_id.expose_str().unwrap()).unwrap();
     let client = Client::builder().url(url).credential(credential).allowed_mounts(["openbao+database:database"]);
-    let settings = Settings::from_lookup(|_| None).unwrap();
+    let settings = Settings::from_lookup(|key| (key == "SECRETS_API_REQUIRE_AUTH").then(|| "false".into())).unwrap();
     SecretsApi::new(Enforcer::builder(client.build().unwrap(), settings).build().unwrap())
 }
 

@@ -33,7 +33,7 @@ impl Fixture {
         roles.set_up().await.unwrap();
         let client = client(&server);
         let fixture = Self { postgres, server, client, roles };
-        fixture.rotate().await.unwrap();
+        fixture.client.rotate_applied(SECRET, &fixture.rotation().or_create(), &fixture.roles).await.unwrap();
         assert_eq!((fixture.version().await, fixture.user().await.as_str()), (1, "app_a"));
         fixture
     }

@@ -27,7 +27,7 @@ struct Commands {
             print(try await client.read(uri: uri(words[1], key: words[2])).exposeString())
         case ("rotate", 3):
             let uri = try uri(words[1], key: words[2])
-            // Fail on a mistyped key, which `rotate` would create.
+            // Fail on a mistyped key, which `rotate` would create through a Secrets API.
             _ = try await client.read(uri: uri)
             // Swift's default generator is cryptographically secure.
             let value = Data((0..<24).map { _ in UInt8.random(in: 0...255) }).base64EncodedString()

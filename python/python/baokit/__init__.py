@@ -24,8 +24,9 @@ from ._results import *
 from ._uris import *
 
 _LISTS = ("Entries", "Names", "Search")
+_DATACLASSES = ("Change", "KeptValue", "Stats")
 # The exception classes come from core's table of codes, so they are not listed here.
-_NAMES = [*_answers.__all__, *_baokit.__all__, *_errors.__all__, *_results.__all__, *_uris.__all__, *_LISTS, "resolve_references"]
+_NAMES = [*_answers.__all__, *_baokit.__all__, *_errors.__all__, *_results.__all__, *_uris.__all__, *_LISTS, *_DATACLASSES, "resolve_references"]
 __all__ = sorted(name for name in _NAMES if name[0] != "_")
 
 
@@ -35,12 +36,13 @@ def _import_for_native_module():
     import difflib
     import logging
 
-    from . import _claims, _coroutine, _file, _lists, _observer, _settings, _shield, _steps, _token, _values
+    from . import _audit, _claims, _coroutine, _dataclasses, _file, _lists, _observer, _settings, _shield, _steps, _token, _values
 
 
 TYPE_CHECKING = False  # As typing has it, which takes long to import.
 if TYPE_CHECKING:
     from ._codes import *
+    from ._dataclasses import *
     from ._keywords import *
     from ._lists import *
     from ._observer import *
@@ -55,6 +57,8 @@ else:
         """What few programs need is loaded by the first that does."""
         if name in _LISTS:
             from . import _lists as module
+        elif name in _DATACLASSES:
+            from . import _dataclasses as module
         elif name in ("DpopSigner", "MetadataChange", "SecretsApiSettings"):
             from . import _settings as module
         elif name == "Settings":

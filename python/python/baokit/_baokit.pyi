@@ -11,7 +11,8 @@ from baokit._keywords import Settings
 from baokit._observer import Observer
 from baokit._settings import DpopSigner, MetadataChange, SecretsApiSettings, TokenFunction
 from _typeshed import SupportsGetItem
-from baokit._answers import Change, DataKey, KeptValue, Request, Stats
+from baokit._answers import DataKey, Request
+from baokit._dataclasses import Change, KeptValue, Stats
 from baokit._errors import BaokitError
 from baokit._lists import Entries, Names, Search
 from baokit._results import Certificate, Copied, Kv2Config, Leased, Metadata, Renewal, Rotated, RotationStatus, TokenInfo, Versions, Watched, Written
@@ -156,6 +157,10 @@ class AsyncClient:
         """
         Creates a client from keyword settings, such as url="https://openbao.internal:8200" and token="…".
         """
+    async def _read_for_change(self, /, uri: str) -> Secret:
+        """
+        Reads the current state, for a write with cas: never from the cache or a standby. For baokit.crudservice.
+        """
     def admit_prefix(self, /, prefix: str) -> str:
         """
         Checks that the tenant may use the prefix's mount, and returns the canonical prefix. Sends no request.
@@ -279,8 +284,11 @@ class AsyncClient:
         """
     async def rotate(self, /, uri: str, value: Value, *, must_exist: bool | None = None, timeout: float | timedelta | None = None) -> Change:
         """
-        Replaces a value. Fails with CAS_CONFLICT if another writer changed the secret concurrently. With
-        must_exist, a missing key is an error, which suggests the closest existing key.
+        Replaces a value. Fails with CAS_CONFLICT if another writer changed the secret concurrently.
+
+        The key or secret must exist, and keep its shape: INVALID_VALUE refuses None, a string that would become
+        empty or another type, and a secret that lacks one of its keys. must_exist=False checks neither. Nor
+        does a Secrets API, so must_exist=True fails there with NOT_SUPPORTED.
         """
     async def rotate_applied(self, /, uri: str, rotation: Rotation, steps: RotationSteps, *, timeout: float | timedelta | None = None) -> Rotated:
         """
@@ -292,13 +300,16 @@ class AsyncClient:
         """
         Runs a rotation, by default generating 32 random letters and digits. Progress is recorded in the
         secret's custom_metadata, so an interrupted and resumed rotation still creates only one version.
+        It refuses to generate a value that was last rotated with steps: use rotate_applied for that.
         """
-    def rotation(self, /, value: Value | None = None, *, length: int | None = None, alphabet: str | None = None, must_exist: bool | None = None, operation_id: str | None = None, if_older_than: float | timedelta | None = None) -> Rotation:
+    def rotation(self, /, value: Value | None = None, *, length: int | None = None, alphabet: str | None = None, must_exist: bool | None = None, operation_id: str | None = None, if_older_than: timedelta | None = None) -> Rotation:
         """
         Prepares a rotation for rotate_with. Any process can resume it by passing its operation_id and the same
         arguments as before. If value is omitted, the new value has length random characters (default: 32) from
-        alphabet (default: letters and digits). With if_older_than, it runs only if the last rotation is at least that
-        old; otherwise the result has old_version == new_version.
+        alphabet (default: letters and digits). With if_older_than, a timedelta, it runs only if the last rotation
+        is at least that old; otherwise the result has old_version == new_version.
+
+        As for rotate, the key or secret must exist and keep its shape, unless must_exist is False.
         """
     async def rotation_status(self, /, prefix: str, *, timeout: float | timedelta | None = None) -> builtins.list[RotationStatus]:
         """
@@ -425,10 +436,6 @@ class AsyncKv2:
     async def delete(self, /, path: str, versions: Iterable[int] | None = None, *, timeout: float | timedelta | None = None) -> None:
         """
         Soft-deletes the given versions, by default the latest. An empty list fails with INVALID_VERSION.
-        """
-    async def delete_key(self, /, path: str, *, timeout: float | timedelta | None = None) -> None:
-        """
-        The earlier name of destroy_secret. It deletes the whole secret, not one key.
         """
     async def destroy(self, /, path: str, versions: Iterable[int], *, timeout: float | timedelta | None = None) -> None:
         """
@@ -930,8 +937,11 @@ class Client:
         """
     def rotate(self, /, uri: str, value: Value, *, must_exist: bool | None = None, timeout: float | timedelta | None = None) -> Change:
         """
-        Replaces a value. Fails with CAS_CONFLICT if another writer changed the secret concurrently. With
-        must_exist, a missing key is an error, which suggests the closest existing key.
+        Replaces a value. Fails with CAS_CONFLICT if another writer changed the secret concurrently.
+
+        The key or secret must exist, and keep its shape: INVALID_VALUE refuses None, a string that would become
+        empty or another type, and a secret that lacks one of its keys. must_exist=False checks neither. Nor
+        does a Secrets API, so must_exist=True fails there with NOT_SUPPORTED.
         """
     def rotate_applied(self, /, uri: str, rotation: Rotation, steps: RotationSteps, *, timeout: float | timedelta | None = None) -> Rotated:
         """
@@ -943,13 +953,16 @@ class Client:
         """
         Runs a rotation, by default generating 32 random letters and digits. Progress is recorded in the
         secret's custom_metadata, so an interrupted and resumed rotation still creates only one version.
+        It refuses to generate a value that was last rotated with steps: use rotate_applied for that.
         """
-    def rotation(self, /, value: Value | None = None, *, length: int | None = None, alphabet: str | None = None, must_exist: bool | None = None, operation_id: str | None = None, if_older_than: float | timedelta | None = None) -> Rotation:
+    def rotation(self, /, value: Value | None = None, *, length: int | None = None, alphabet: str | None = None, must_exist: bool | None = None, operation_id: str | None = None, if_older_than: timedelta | None = None) -> Rotation:
         """
         Prepares a rotation for rotate_with. Any process can resume it by passing its operation_id and the same
         arguments as before. If value is omitted, the new value has length random characters (default: 32) from
-        alphabet (default: letters and digits). With if_older_than, it runs only if the last rotation is at least that
-        old; otherwise the result has old_version == new_version.
+        alphabet (default: letters and digits). With if_older_than, a timedelta, it runs only if the last rotation
+        is at least that old; otherwise the result has old_version == new_version.
+
+        As for rotate, the key or secret must exist and keep its shape, unless must_exist is False.
         """
     def rotation_status(self, /, prefix: str, *, timeout: float | timedelta | None = None) -> builtins.list[RotationStatus]:
         """
@@ -1129,10 +1142,6 @@ class Kv2:
         """
         Soft-deletes the given versions, by default the latest. An empty list fails with INVALID_VERSION.
         """
-    def delete_key(self, /, path: str, *, timeout: float | timedelta | None = None) -> None:
-        """
-        The earlier name of destroy_secret. It deletes the whole secret, not one key.
-        """
     def destroy(self, /, path: str, versions: Iterable[int], *, timeout: float | timedelta | None = None) -> None:
         """
         Permanently destroys the data of the given versions.
@@ -1203,7 +1212,12 @@ class Kv2:
 class Plaintext:
     """
     Decrypted bytes. Only expose() returns them; printing shows [redacted].
+
+    `if`, `==` and `!=` give the result for the bytes, which are compared in constant time.
     """
+    def __bool__(self, /) -> bool: ...
+    def __eq__(self, other: object, /) -> Any: ...
+    def __hash__(self, /) -> int: ...
     def expose(self, /) -> bytes:
         """
         Returns the bytes.
@@ -1297,10 +1311,15 @@ class Secret(SecretValue):
 class SecretValue:
     """
     A secret JSON value. Only expose() and expose_str() return it; printing shows [redacted].
+
+    `if`, `==` and `!=` give the result for the value. Strings are compared in constant time.
     """
+    def __bool__(self, /) -> bool: ...
     def __copy__(self, /) -> SecretValue: ...
     def __deepcopy__(self, /, _memo: Any) -> SecretValue: ...
+    def __eq__(self, other: object, /) -> bool: ...
     def __getitem__(self, _key: NoReturn, /) -> None: ...
+    def __hash__(self, /) -> int: ...
     def expose(self, /) -> Any:
         """
         Returns the value: a str, int, float, bool, None, dict or list.
@@ -1575,6 +1594,10 @@ class _Checks:
         """
         Returns the variable of a check that `other` doesn't enable, or configures differently.
         """
+    def for_client(self, /, client: AsyncClient) -> _Checks:
+        """
+        Keeps only the namespace of `client`'s provider. If there is none, another provider's still names the tenant.
+        """
     @property
     def is_environ(self, /) -> bool:
         """
@@ -1589,6 +1612,11 @@ class _Checks:
         """
         Returns the checks of the variables that `client` was created from.
         """
+    @staticmethod
+    def of_tenant(tenant_id: str, namespace: str | None) -> _Checks:
+        """
+        Names a tenant, with the same namespace for every provider, and enables no check.
+        """
     def tenant_changed_in(self, /, other: _Checks) -> str | None:
         """
         Returns the variable of an explicit tenant or namespace that `other` doesn't have.
@@ -1600,10 +1628,11 @@ class _Enforcer:
     Authorizes callers as configured by the environment, and runs permitted operations. Writes audit events to the
     logger `baokit.audit`.
     """
-    def __new__(cls, /, client: AsyncClient, env: Any | None, providers: SupportsGetItem[int, str], used_tokens: _UsedTokens, logs_warnings: bool, limits_mounts: bool) -> _Enforcer:
+    def __new__(cls, /, client: AsyncClient, env: Any | None, providers: SupportsGetItem[int, str], used_tokens: _UsedTokens, logs_warnings: bool, limits_mounts: bool, uses_stderr: bool) -> _Enforcer:
         """
         `providers` names the providers whose secrets are read in Python and only need an authorization decision.
-        With `limits_mounts`, a URI must also pass `TENANT_ALLOWED_MOUNTS`, if `env` has it.
+        With `limits_mounts`, a URI must also pass `TENANT_ALLOWED_MOUNTS`, if `env` has it. With `uses_stderr`,
+        audit events that no handler takes go to standard error.
         """
     def authorize(self, /, uris: SupportsGetItem[int, str], purpose: str, state: Any) -> Coroutine[Any, Any, list[dict[str, Any]]]:
         """

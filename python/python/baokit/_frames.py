@@ -33,7 +33,7 @@ def clears_frames(function: _Function) -> _Function:
         except BaseException as error:
             # This frame is still running, so it can't be cleared.
             del args, kwargs
-            _clear_own_frames(error)
+            _is_cleared_below = _clear_own_frames(error)
             raise
 
     return cast(_Function, call)
@@ -85,15 +85,27 @@ async def _run(start: Callable[[], Awaitable[object]]) -> object:
     except BaseException as error:
         # Release the arguments, which the traceback would keep alive.
         del start
-        _clear_own_frames(error)
+        _is_cleared_below = _clear_own_frames(error)
         raise
 
 
-def _clear_own_frames(error: BaseException) -> None:
+def _clear_own_frames(error: BaseException) -> bool:
+    """Returns `True` if all of baokit's frames below the caller have finished, and are now cleared.
+
+    The caller keeps the result in its variable `_is_cleared_below`, where later calls stop. The traceback of a stored
+    exception grows each time that it is raised, so walking all of it would take quadratic time.
+    """
+    caller = sys._getframe(1)
+    is_cleared = True
     for linked in _chain(error):
         for frame in _frames(linked):
-            if str(frame.f_globals.get("__name__")).partition(".")[0] == "baokit":
-                _clear(frame)
+            if frame is caller or str(frame.f_globals.get("__name__")).partition(".")[0] != "baokit":
+                continue
+            is_wrapper = frame.f_globals is globals() and "_is_cleared_below" in frame.f_code.co_varnames
+            if is_wrapper and frame.f_locals.get("_is_cleared_below"):
+                break
+            is_cleared &= _clear(frame)
+    return is_cleared
 
 
 def clear_driver_frames(error: BaseException) -> None:

@@ -77,9 +77,9 @@ def _cache(cls: type, name: str) -> None:
 
 def set_up() -> None:
     """Patches the native classes. Idempotent, because they outlive a reload of the package."""
-    for cls in (_baokit.AsyncClient, _baokit.AsyncKv2, _baokit.AsyncSys, _baokit.AsyncRaft, _baokit.AsyncAppRole):
+    for cls in (_baokit.AsyncKv2, _baokit.AsyncSys, _baokit.AsyncRaft, _baokit.AsyncAppRole, _baokit.AsyncTransit):
         _mark_coroutines(cls)
-    _mark_coroutines(_baokit.AsyncTransit)
+    _mark_coroutines(_baokit.AsyncClient, "_read_for_change")
     _mark_coroutines(_baokit.AsyncKept, "refresh", "write_pem")
     _cache(_baokit.Client, "sys")
     _cache(_baokit.AsyncClient, "sys")

@@ -26,7 +26,7 @@ def check_models(value: object, dumped: object, *, is_patch: bool) -> None:
         for item, dumped_item in zip(value, dumped, strict=False):
             check_models(item, dumped_item, is_patch=False)
     elif isinstance(dumped, dict):
-        if _is_model(value):
+        if is_model(value):
             _check_model(value, dumped, is_patch=is_patch)
         elif isinstance(value, Mapping):
             for key, item in value.items():
@@ -35,7 +35,7 @@ def check_models(value: object, dumped: object, *, is_patch: bool) -> None:
             _check_dataclass(value, dumped, is_patch=is_patch)
 
 
-def _is_model(value: object) -> TypeGuard[BaseModel]:
+def is_model(value: object) -> TypeGuard[BaseModel]:
     return hasattr(type(value), "model_fields_set")
 
 
@@ -73,7 +73,7 @@ def _check_model(model: BaseModel, dumped: dict[str, Any], *, is_patch: bool) ->
         value = vars(model).get(name)
         check_models(value, dumped[key], is_patch=is_patch)
         # An empty object would replace a stored value that isn't an object.
-        if is_optional and _is_model(value) and dumped[key] == {}:
+        if is_optional and is_model(value) and dumped[key] == {}:
             del dumped[key]
     if is_patch:
         _omit_all_nones(dumped, computed)

@@ -111,7 +111,7 @@ class Connector:
         attempts, reason = _Attempts(), "the credential has expired"
         # Core limits the number of attempts.
         while True:
-            if login := self._choose():
+            if login := self._credential.login():
                 try:
                     return self._log_in(log_in, login), State(self, login)
                 except Exception as error:
@@ -159,14 +159,6 @@ class Connector:
 
     def _start_ownership_check(self, check: Callable[[], None]) -> None:
         self._ownership_checker.run(check, wait=0)
-
-    def _choose(self) -> _Login | None:
-        try:
-            return self._credential.login()
-        except BaokitError as error:
-            if error.code == "WRONG_TYPE":
-                raise ValueError(str(error)) from None
-            raise
 
     def _log_in(self, log_in: LogIn, login: _Login) -> Connection:
         try:

@@ -80,7 +80,7 @@ class Rotated(NamedTuple):
     metadata, or if the server doesn't version metadata (Vault, and OpenBao before 2.4)."""
 
     created: Literal["key", "secret"] | None
-    """What the rotation created, if there was no value to replace."""
+    """What the rotation created, if there was no value to replace. Only a rotation without must_exist creates one."""
 
 
 class TokenInfo(NamedTuple):

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import itertools
-import logging
 import os
 import threading
 from collections.abc import Mapping
@@ -42,7 +41,7 @@ class Sharing:
         process = os.getpid()
         if process not in self._first:
             for inherited in [] if self.supplied else list(self._first.values()):
-                if name := _Checks.of(inherited).tenant_changed_in(_Checks(os.environ)):
+                if name := _Checks.of(inherited).for_client(inherited).tenant_changed_in(_Checks(os.environ)):
                     raise changed_error(name)
             self._first.setdefault(process, self.client_for_environment())
         return self._first[process]
@@ -98,10 +97,6 @@ class Sharing:
             self._seen.clear()
         self._seen.add(subject)
         return True
-
-    def warn_once(self, message: str) -> None:
-        if self.is_first(message):
-            logging.getLogger("baokit").warning(message)
 
     def needs_reset_after(self, url: str) -> bool:
         """Returns `True` if a client has this test server's node, or if there are no clients, but possibly used tokens."""

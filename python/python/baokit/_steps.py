@@ -27,7 +27,8 @@ class RotationSteps(Protocol):
     Use `expose()`: formatting a secret gives a placeholder. In `test`, it has a random suffix, so that a login with it fails.
 
     An optional step `create(old: Secret | None, generated: SecretValue)` returns the whole new secret, for example with the
-    other of two users. It runs under the lease, and only if the URI has no fragment and the rotation has no value.
+    other of two users. It runs under the lease, and only if the URI has no fragment and the rotation has no value. Its
+    result is stored as it is, so it must include the keys that don't change.
     """
 
     def apply(self, old: Secret | None, new: SecretValue, /) -> object:

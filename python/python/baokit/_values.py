@@ -6,7 +6,8 @@ from collections.abc import Mapping
 from dataclasses import fields, is_dataclass
 
 from ._frames import clears_frames
-from ._models import check_models
+from ._json_leaves import with_json_leaves
+from ._models import check_models, is_model
 
 
 @clears_frames
@@ -20,5 +21,5 @@ def plain(value: object, is_patch: bool) -> object:
         if hasattr(type(value), method) and not isinstance(value, type):
             converted = getattr(value, method)()
             check_models(value, converted, is_patch=is_patch)
-            return converted
+            return with_json_leaves(value, converted) if is_model(value) else converted
     return None

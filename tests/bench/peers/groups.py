@@ -105,7 +105,7 @@ def _api(server: Server, stack: ExitStack) -> Setup:
     ports = [free_port() for _ in range(3)]
     ours, bare, bao = addresses = [f"127.0.0.1:{port}" for port in ports]
     checks = {"SECRETS_API_REQUIRE_AUTH": "true", "SECRETS_ENFORCE_SCOPES": "true", "OIDC_ISSUER": server.url}
-    service = checks | {"BIND": ours, "AUDIT_FILE": "/dev/null", "LOG_LEVEL": "error"}
+    service = checks | {"BIND": ours, "AUDIT_FILE": "/dev/null", "LOG_LEVEL": "error", "TENANT_SALT": "salt of the benchmark"}
     config = server.folder / "proxy.hcl"
     config.write_text(f'vault {{ address = "{server.url}" }}\nlistener "tcp" {{\naddress = "{bao}"\ntls_disable = true\n}}\n')
     commands = [

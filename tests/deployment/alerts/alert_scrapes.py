@@ -82,7 +82,8 @@ def _without_traffic(env: dict[str, str]) -> list[str]:
 
 @contextmanager
 def _service(env: dict[str, str]) -> Iterator[str]:
-    with listening([built.program("secrets-api")], {"BIND": "127.0.0.1:0", "TENANT_ALLOWED_MOUNTS": "secret", **env}) as url:
+    settings = {"BIND": "127.0.0.1:0", "SECRETS_API_REQUIRE_AUTH": "false", "TENANT_ALLOWED_MOUNTS": "secret"}
+    with listening([built.program("secrets-api")], settings | env) as url:
         yield url
 
 

@@ -13,7 +13,12 @@ from servers import listening
 CHECK_INTERVAL = 1
 CHECK_TIMEOUT = 1
 READ_INTERVAL = 2
-SETTINGS = {"BIND": "127.0.0.1:0", "TENANT_ALLOWED_MOUNTS": "secret", "OPENBAO_KEEP_TOKEN_ALIVE": "true"}
+SETTINGS = {
+    "BIND": "127.0.0.1:0",
+    "OPENBAO_KEEP_TOKEN_ALIVE": "true",
+    "SECRETS_API_REQUIRE_AUTH": "false",
+    "TENANT_ALLOWED_MOUNTS": "secret",
+}
 
 
 class Replica:

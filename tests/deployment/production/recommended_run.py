@@ -133,6 +133,11 @@ def engines(shell: Shell) -> None:
     shell.follow("bao kv enable-versioning {}", value="old/")
     mounts = shell.read("sys/mounts")
     assert [mounts[name]["options"]["version"] for name in ("secret/", "old/")] == ["2", "2"]
+    # A new KVv2 mount rejects requests until it has upgraded its storage.
+    put = "bao kv metadata put -custom-metadata=baokit_rotation=record -custom-metadata=owner=ada secret/app"
+    _until("the mount accepts metadata", lambda: shell.attempt(put).returncode == 0)
+    shell.follow("bao kv metadata patch -remove-custom-metadata=baokit_rotation", extra="secret/app")
+    assert shell.read("secret/metadata/app")["custom_metadata"] == {"owner": "ada"}
     shell.follow("bao secrets disable {MOUNT}", MOUNT="secret")
     assert "secret/" not in shell.read("sys/mounts")
     shell.follow("bao write sys/config/cors allowed_origins=https://app.example")

@@ -170,6 +170,7 @@ def _api(cluster: Cluster, nodes: list[int], login: dict[str, str]) -> Iterator[
         "OPENBAO_URL": ",".join(f"https://127.0.0.1:{port}" for port in nodes),
         "OPENBAO_CACERT": str(cluster.ca),
         "OPENBAO_KEEP_TOKEN_ALIVE": "true",
+        "SECRETS_API_REQUIRE_AUTH": "false",
         "TENANT_ALLOWED_MOUNTS": "secret",
     }
     with listening([cluster.programs.secrets_api], env) as url:

@@ -25,13 +25,6 @@ SERVED = {
     REDIS: "redis-cli --no-auth-warning -a {0} echo {0}",
     HAPROXY: "curl -s http://127.0.0.1:8080",
 }
-# The settings that version 0.8 documented.
-OLD_UNIT = """[Service]
-ExecStart=/usr/local/bin/baokit run --watch --env-file /etc/app.env -- /usr/local/bin/app
-KillMode=mixed
-SuccessExitStatus=143
-NotifyAccess=all
-"""
 STOP_TIMEOUT = 3
 STARTS = 30
 # systemd's own rule for /tmp, which Debian 12 turns off.
@@ -86,18 +79,17 @@ def app(hosts: dict[str, Host], operator: Operator) -> Iterator[Application]:
 
 
 @pytest.mark.parametrize(
-    ("script", "unit", "more"),
+    ("script", "more"),
     [
-        pytest.param(REDIS, None, "", id="Redis"),
-        pytest.param(HAPROXY, None, "", id="HAProxy"),
-        pytest.param(REDIS, OLD_UNIT, "", id="unit of 0.8"),
-        pytest.param(REDIS, None, "DynamicUser=yes", id="dynamic user"),
-        pytest.param(REDIS, None, "ProtectSystem=strict", id="no writable folder"),
-        pytest.param(REDIS.replace("exec", "exec setpriv --reuid=redis --regid=redis --clear-groups"), None, "", id="other user"),
+        pytest.param(REDIS, "", id="Redis"),
+        pytest.param(HAPROXY, "", id="HAProxy"),
+        pytest.param(REDIS, "DynamicUser=yes", id="dynamic user"),
+        pytest.param(REDIS, "ProtectSystem=strict", id="no writable folder"),
+        pytest.param(REDIS.replace("exec", "exec setpriv --reuid=redis --regid=redis --clear-groups"), "", id="other user"),
     ],
 )
-def test_unit_stays_up_when_a_secret_changes(app: Application, script: str, unit: str | None, more: str) -> None:
-    app.install(script, unit, more)
+def test_unit_stays_up_when_a_secret_changes(app: Application, script: str, more: str) -> None:
+    app.install(script, more=more)
     app.host.run("systemctl start app")
     before = app.state()
     app.change_secret()

@@ -11,29 +11,37 @@ pub const TABLES: [(&str, &[Row]); 5] =
 const ENFORCED: &[Row] = &[
     (
         "SECRETS_API_REQUIRE_AUTH",
-        Literal("false"),
-        "Turns on authentication: callers need an access token. Requires `OIDC_ISSUER` or `AUTH_JWKS_URL`",
+        Words("`true` if `OIDC_ISSUER` is set; otherwise the API doesn't start"),
+        "Whether callers need an access token. `true` requires `OIDC_ISSUER`. `false` serves callers without a token",
     ),
     (
         "SECRETS_ENFORCE_SCOPES",
-        Literal("false"),
-        "Turns on scopes: the token needs the operation's scope. Requests without a token are rejected",
+        Words("`true` with authentication"),
+        "Whether the token needs the operation's scope. If so, requests without a token are rejected",
     ),
-    ("ENABLE_AUTHORIZATION", Literal("false"), "Queries a policy decision point (PDP). Requires `PDP_URL`"),
+    (
+        "ENABLE_AUTHORIZATION",
+        Words("`true` if `PDP_URL` is set"),
+        "Whether to query a policy decision point (PDP). `true` requires `PDP_URL`",
+    ),
     ("SECRETS_POLICY", Words("none"), "A YAML file of access rules, or the rules as JSON. Unlisted callers are denied"),
     (
         "ENVIRONMENT",
-        Words("`dev`"),
-        "The kind of deployment. Any value except `dev` and `test` disables `yaml://`, and requires `TENANT_SALT` and at least one of `SECRETS_ENFORCE_SCOPES`, `SECRETS_POLICY` and `ENABLE_AUTHORIZATION`. `secrets-api` then also requires `SECRETS_API_REQUIRE_AUTH`",
+        Words("none"),
+        "The [kind of deployment](secrets-api.md#environments). `dev` and `test` enable aids for development. Any other value means production, which is stricter than no value",
     ),
 ];
 
 const TOKENS: &[Row] = &[
-    ("OIDC_ISSUER", Words("none"), "The issuers of access tokens, comma-separated, exactly as in the `iss` claim"),
+    (
+        "OIDC_ISSUER",
+        Words("none"),
+        "The issuers of access tokens, comma-separated, exactly as in the `iss` claim. Enables authentication",
+    ),
     (
         "AUTH_JWKS_URL",
         Words("found by discovery"),
-        "The URL of the issuer's keys. Without `OIDC_ISSUER`, `iss` isn't checked",
+        "The URL of the issuers' keys. Requires `OIDC_ISSUER`, whose names then need not be URLs",
     ),
     (
         "AUTH_JWKS_TTL_S",
@@ -48,14 +56,14 @@ const TOKENS: &[Row] = &[
     (
         "SECRETS_AUDIENCE",
         Literal("crud.secrets"),
-        "The accepted audiences, comma-separated. Tokens without `aud` are accepted unless their type is `at+jwt`",
+        "The accepted audiences, comma-separated. A token without `aud` needs one of them as its client, or as the prefix of a scope",
     ),
     ("SECRETS_SCOPE_CLAIMS", Literal("scope,scp"), "The claims that contain scopes: `roles`, `realm_access.roles`"),
     ("SECRETS_SCOPE_MAP", Words("none"), "Scope aliases, comma-separated: `vault-reader=secrets.read`"),
     (
         "INBOUND_AUTH_MODE",
         Literal("bearer"),
-        "The required token binding: none (`bearer`), a DPoP key (`dpop`), a client certificate (`mtls`), or either (`bound`). All but `bearer` require `SECRETS_API_REQUIRE_AUTH`. A bound token's binding is always checked",
+        "The required token binding: none (`bearer`), a DPoP key (`dpop`), a client certificate (`mtls`), or either (`bound`). All but `bearer` require authentication. A bound token's binding is always checked",
     ),
     (
         "SECRETS_PUBLIC_URL",
@@ -76,13 +84,13 @@ const TOKENS: &[Row] = &[
     (
         "ANTI_REPLAY_TTL_S",
         Literal("0"),
-        "If above 0, an access token can be used only once in this period. Requires `SECRETS_STORE` outside development",
+        "If above 0, an access token can be used only once in this period. Requires `SECRETS_STORE` unless `ENVIRONMENT` is `dev` or `test`",
     ),
     ("REQUESTS_CA_BUNDLE SSL_CERT_FILE", Words("the system's CAs"), "The CA file for the issuer and the PDP"),
 ];
 
 const PDP: &[Row] = &[
-    ("PDP_URL", Words("none"), "The PDP's base URL"),
+    ("PDP_URL", Words("none"), "The PDP's base URL. Enables the PDP"),
     (
         "PDP_TOKEN",
         Words("none"),
@@ -121,11 +129,11 @@ const AUDIT: &[Row] = &[
     (
         "TENANT_SALT SECRET_TENANT_SALT",
         Words("random per process"),
-        "The key for hashing references in the audit log, at least 16 bytes",
+        "The key for hashing references in the audit log, at least 16 bytes. Required in production, and with authentication if `ENVIRONMENT` is unset",
     ),
     (
         "AUDIT_REQUIRED",
-        Literal("false"),
+        Words("`true` if `secrets-api` has an `AUDIT_FILE`; otherwise `false`"),
         "Rejects requests (503 `AUDIT_FAILED`) and fails `/readyz` while the audit log can't be written",
     ),
     ("AUDIT_SAMPLE_CACHE_HIT_N", Literal("1"), "Logs only every Nth request that a cached permit allows"),
@@ -139,7 +147,7 @@ const PROVIDERS: &[Row] = &[
         Words("none"),
         "The files that may be served, comma-separated: `name` or `store:name`. Unix only",
     ),
-    ("YAML_VAULT_PATH", Words("none"), "The secrets file for `yaml://`, in development only"),
+    ("YAML_VAULT_PATH", Words("none"), "The secrets file for `yaml://`. Rejected in production"),
     ("VAULT_ENABLE_FALLBACK", Literal("false"), "Tries other providers if a read reaches no node or times out"),
     (
         "VAULT_FALLBACK_ORDER",

@@ -62,7 +62,8 @@ fn fixture() -> Fixture {
     };
     let client_settings = Settings::from_lookup(Provider::OpenBao, lookup).expect("valid settings");
     let client = Arc::new(Client::new(world.clone(), client_settings));
-    let api = SecretsApi::new(Arc::new(Enforcer::new(client, world.clone(), settings(&[]))));
+    let open = settings(&[("SECRETS_API_REQUIRE_AUTH", "false"), ("ENVIRONMENT", "test")]);
+    let api = SecretsApi::new(Arc::new(Enforcer::new(client, world.clone(), open)));
     let fixture = Fixture { world, api, model, fresh };
     let (status, text) = fixture.send(Request::new("GET", "/api/secrets/value", "uri=openbao%2Bkv2://secret/app/api"));
     assert!(status == 200 && text.contains(CANARY), "the setup read failed: {text}");

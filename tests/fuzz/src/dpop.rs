@@ -43,7 +43,7 @@ fn fixture() -> Fixture {
         bearer: Bearer::new(&settings(&[
             ("OIDC_ISSUER", ISSUER),
             ("AUTH_JWKS_URL", "https://issuer.example/keys"),
-            ("SECRETS_API_REQUIRE_AUTH", "true"),
+            ("TENANT_SALT", "the salt of the fuzzer"),
             ("SECRETS_PUBLIC_URL", "https://secrets.example"),
         ])),
         authorization: format!("DPoP {token}"),

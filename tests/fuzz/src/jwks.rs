@@ -26,10 +26,10 @@ fn fixture() -> Fixture {
     // Omit `kid`, so that every key in the set is tried.
     let token = |key: &Key| key.sign(&json!({"alg": key.alg(), "typ": "at+jwt"}), &claims);
     let keys = [("@ed", Key::ed(1)), ("@ec", Key::ec(1)), ("@rsa", Key::rsa())];
-    let auth = ("SECRETS_API_REQUIRE_AUTH", "true");
+    let salt = ("TENANT_SALT", "the salt of the fuzzer");
     Fixture {
-        with_jwks_url: settings(&[("OIDC_ISSUER", ISSUER), ("AUTH_JWKS_URL", "https://issuer.example/keys"), auth]),
-        with_discovery: settings(&[("OIDC_ISSUER", ISSUER), auth]),
+        with_jwks_url: settings(&[("OIDC_ISSUER", ISSUER), ("AUTH_JWKS_URL", "https://issuer.example/keys"), salt]),
+        with_discovery: settings(&[("OIDC_ISSUER", ISSUER), salt]),
         set: json!({"keys": [keys[0].1.jwk()]}).to_string(),
         keys: keys.iter().map(|(name, key)| (*name, key.jwk().to_string(), token(key))).collect(),
     }

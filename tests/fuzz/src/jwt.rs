@@ -35,7 +35,7 @@ fn fixture() -> Fixture {
         bearer: Bearer::new(&settings(&[
             ("OIDC_ISSUER", ISSUER),
             ("AUTH_JWKS_URL", "https://issuer.example/keys"),
-            ("SECRETS_API_REQUIRE_AUTH", "true"),
+            ("TENANT_SALT", "the salt of the fuzzer"),
         ])),
         signer: Key::ed(1),
         unknown_key: Key::ed(2),

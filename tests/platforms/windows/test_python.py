@@ -46,7 +46,8 @@ def test_module_runs_the_command() -> None:
 
 
 def test_file_pointers_are_refused_at_startup(baokit_server: DevServer) -> None:
-    SecretsApi.from_env(baokit_server.env)
+    env = {**baokit_server.env, "SECRETS_API_REQUIRE_AUTH": "false"}
+    SecretsApi.from_env(env)
     with pytest.raises(BaokitError, match=r"FILE_ALLOWED_NAMES.*need Unix") as caught:
-        SecretsApi.from_env({**baokit_server.env, "FILE_ALLOWED_NAMES": "db-password"})
+        SecretsApi.from_env({**env, "FILE_ALLOWED_NAMES": "db-password"})
     assert caught.value.code == "INVALID_SETTING"

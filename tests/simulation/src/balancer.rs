@@ -37,6 +37,8 @@ pub(crate) struct Balancer {
     down_until: Duration,
     /// The time until which the load balancer serves its default certificate.
     unverified_until: Duration,
+    /// Whether a node that is down still gets requests, because no health check has noticed it yet.
+    pub(crate) keeps_dead_nodes: bool,
 }
 
 impl Balancer {
@@ -58,8 +60,10 @@ impl Balancer {
 /// its peers still passes the health check.
 pub(crate) fn choose(world: &World, client: ClientId) -> Option<usize> {
     let cluster = world.cluster.borrow();
+    let keeps_dead_nodes = world.balancer.borrow().keeps_dead_nodes;
     let is_up = |node_id: &usize| {
-        cluster.node(*node_id).is_some_and(|node| node.process != ProcessState::Down && !node.unreachable)
+        let node = cluster.node(*node_id);
+        node.is_some_and(|node| (keeps_dead_nodes || node.process != ProcessState::Down) && !node.unreachable)
     };
     let up: Vec<_> = (0..cluster.nodes.len()).filter(is_up).collect();
     match world.profile.balancing {

@@ -7,7 +7,7 @@ use clap::Parser;
 
 use crate::campaign::{Campaign, Verdict, processors};
 use crate::run::{Plan, Rule, run};
-use crate::{checker, exhaustive, leases, stalls};
+use crate::{checker, exhaustive, leases, stalls, tokens};
 
 /// Runs baokit-core clients against a simulated cluster with injected faults, and checks the resulting history.
 ///
@@ -35,6 +35,9 @@ struct Arguments {
     /// Run many clients on nodes that stall, instead of injecting faults
     #[arg(long, conflicts_with_all = ["variants", "leases", "slow", "exhaustive"])]
     overload: bool,
+    /// Renew a periodic token while the leader dies, instead of injecting other faults
+    #[arg(long, conflicts_with_all = ["variants", "leases", "slow", "overload", "exhaustive"])]
+    tokens: bool,
     /// Instead of random seeds, check that clients recover from each stall in a matrix of workloads and timeouts
     #[arg(long, exclusive = true)]
     stalls: bool,
@@ -83,6 +86,7 @@ pub(crate) fn main() -> ExitCode {
         leases: all.leases,
         slow: all.slow,
         overload: all.overload,
+        tokens: all.tokens,
         without: all.without,
         all: all.all,
         traced: false,
@@ -149,7 +153,8 @@ fn replay(seed: u64, mut plan: Plan) -> ExitCode {
     let leases = if plan.leases { " --leases" } else { "" };
     let slow = if plan.slow { " --slow" } else { "" };
     let overload = if plan.overload { " --overload" } else { "" };
-    let options = format!("{leases}{slow}{overload}{every}{without}");
+    let tokens = if plan.tokens { " --tokens" } else { "" };
+    let options = format!("{leases}{slow}{overload}{tokens}{every}{without}");
     println!("replay it with: cargo run --release -p simulation{features} -- --seed {seed}{options}");
     ExitCode::FAILURE
 }
@@ -162,8 +167,12 @@ fn variants(campaign: &Campaign) -> ExitCode {
     }
     let mut missed = 0;
     for rule in Rule::ALL {
-        let plan =
-            Plan { leases: leases::RULES.contains(&rule.as_str()), without: Some(*rule), ..campaign.plan.clone() };
+        let plan = Plan {
+            leases: leases::RULES.contains(&rule.as_str()),
+            tokens: tokens::RULES.contains(&rule.as_str()),
+            without: Some(*rule),
+            ..campaign.plan.clone()
+        };
         if let Some((name, invariant)) = exhaustive::RULES.iter().find(|(name, _)| *name == rule.as_str()) {
             let findings = exhaustive::search(1, campaign.threads, &plan);
             let count = findings.violations.get(invariant).copied().unwrap_or_default();

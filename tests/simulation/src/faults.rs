@@ -150,7 +150,7 @@ async fn inject_one(world: &Rc<World>, random: &mut Random, fault: Fault) {
 }
 
 /// Starts a fault at a node and repairs it after `length`.
-fn begin(
+pub(crate) fn begin(
     world: &Rc<World>,
     fault: Fault,
     node_id: usize,

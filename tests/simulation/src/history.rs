@@ -322,6 +322,7 @@ pub(crate) enum Invariant {
     OverloadFailure,
     AddedLoad,
     SlowRecovery,
+    TokenLost,
 }
 
 /// A violation of an invariant.

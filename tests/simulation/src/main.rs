@@ -13,6 +13,7 @@
 //! | `leases` | a separate workload that keeps database credentials valid, and its checks |
 //! | `slow` | a separate workload on a healthy cluster behind a slow link, and its checks |
 //! | `overload` | a separate workload of many clients on nodes that stall, and its checks |
+//! | `tokens` | a separate workload whose periodic token is renewed during an election, and its check |
 //! | `stalls` | a matrix of every source of requests, timeouts and stalls, which must all recover |
 //! | `exhaustive` | a search of every placement of a few faults in one change |
 //! | `history`, `tally` | recorded operations and event counts |
@@ -40,6 +41,7 @@ mod run;
 mod slow;
 mod stalls;
 mod tally;
+mod tokens;
 mod watches;
 mod workload;
 mod world;

@@ -229,7 +229,11 @@ async fn send(world: &Rc<World>, client: ClientId, request: Request) -> Result<R
     let outcome = match node_id {
         Some(node_id) if is_balanced => {
             let relayed = balancer::relay(world, travel(world, node_id, Rc::new(inbound), connect_timeout)).await;
-            relayed.unwrap_or_else(|| failed(FailureKind::AfterSend))
+            match relayed {
+                Some(Err(_)) if world.balancer.borrow().keeps_dead_nodes => Ok(responses::bad_gateway()),
+                Some(outcome) => outcome,
+                None => failed(FailureKind::AfterSend),
+            }
         }
         Some(node_id) => travel(world, node_id, Rc::new(inbound), connect_timeout).await,
         None => {

@@ -18,6 +18,7 @@ use crate::profile::Profile;
 use crate::random::Random;
 use crate::slow;
 use crate::tally::Tally;
+use crate::tokens;
 use crate::workload::{Script, User, name_of};
 use crate::world::World;
 
@@ -54,6 +55,8 @@ pub(crate) struct Plan {
     pub(crate) slow: bool,
     /// Whether to run the overload workload instead.
     pub(crate) overload: bool,
+    /// Whether to run the token workload instead.
+    pub(crate) tokens: bool,
     /// The rule that clients disable.
     pub(crate) without: Option<Rule>,
     /// Whether to also check invariants that core isn't expected to uphold yet.
@@ -95,6 +98,8 @@ pub(crate) fn run(seed: u64, plan: &Plan) -> Report {
         slow::play(profile, random, plan)
     } else if plan.overload {
         overload::play(profile, random, plan)
+    } else if plan.tokens {
+        tokens::play(profile, random, plan)
     } else {
         play(profile, random, plan)
     };

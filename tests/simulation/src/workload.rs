@@ -80,7 +80,7 @@ impl User {
         let mut settings = Settings::builder(Provider::OpenBao)
             .urls(urls)
             .credential(credential)
-            .deadline(profile.deadline)
+            .timeout(profile.deadline)
             .max_concurrent(profile.max_concurrent)
             .consistency(profile.consistency)
             .allowed_mounts(["secret"]);

@@ -17,13 +17,14 @@ const PATH: &str = include_str!("../path.json");
 const TENANT: &str = include_str!("../tenant.json");
 const CONFIG: &str = include_str!("../config.json");
 /// The flow files: one for each topic, with its own defaults.
-const FLOWS: [(&str, &str); 11] = [
+const FLOWS: [(&str, &str); 12] = [
     ("calls", include_str!("../flows/calls.json")),
     ("cas", include_str!("../flows/cas.json")),
     ("engines", include_str!("../flows/engines.json")),
     ("keep", include_str!("../flows/keep.json")),
     ("kv2", include_str!("../flows/kv2.json")),
     ("login", include_str!("../flows/login.json")),
+    ("losses", include_str!("../flows/losses.json")),
     ("many", include_str!("../flows/many.json")),
     ("names", include_str!("../flows/names.json")),
     ("rotation", include_str!("../flows/rotation.json")),

@@ -101,6 +101,14 @@ pub(crate) enum Call {
         path: String,
         versions: Option<Vec<u64>>,
     },
+    Kv2DestroySecret {
+        mount: String,
+        path: String,
+    },
+    MoveAll {
+        uri: String,
+        to: String,
+    },
     Kv2Versions {
         mount: String,
         path: String,

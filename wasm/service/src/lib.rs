@@ -125,6 +125,12 @@ impl Service {
         self.api.enforcer().settings().audit_required
     }
 
+    /// Returns the client's timeout, in milliseconds.
+    #[must_use]
+    pub fn timeout(&self) -> f64 {
+        self.client.settings().deadline().as_secs_f64() * 1000.0
+    }
+
     /// Wipes the token and stops renewing it, closes the connections, and ends event streams at their next keep-alive.
     /// The token isn't revoked, since that would revoke the callers' leases.
     pub fn close(&self) {
@@ -161,6 +167,7 @@ impl Service {
     }
 
     /// Reads a secret on behalf of the sender of a request to one of the application's own endpoints.
+    /// The promises of its audit events are added to the array `pending`.
     pub fn read(
         &self,
         uri: String,
@@ -168,13 +175,14 @@ impl Service {
         path: String,
         headers: Vec<Header>,
         peer: Option<String>,
+        pending: JsValue,
     ) -> Promise {
         let api = self.api.clone();
         let work = async move {
             let headers: Vec<_> = headers.into_iter().map(Header::into_parts).collect();
             let mut request = api::Request::new(&method, &path, "");
             set_sender(&mut request, &headers, peer);
-            match api.run(request, &uri, Operation::Read).await {
+            match collect_promises(pending, api.run(request, &uri, Operation::Read)).await {
                 Ok(Outcome::Value(found)) => secret_value(Ok(found.value)),
                 Ok(_) => Ok(JsValue::UNDEFINED),
                 Err(error) => Err(to_js_error(&error)),

@@ -10,7 +10,7 @@ async function main() {
   const { env, fetch } = new DevServer();
   await Client.fromEnv(env, { fetch }).write(URI, { result: "ok" });
   const api = new SecretsApi({ fetch, audit() {} });
-  const value = await api.read(`${URI}#result`, new Request("http://127.0.0.1/"), { ...env, ENVIRONMENT: "dev" });
+  const value = await api.read(`${URI}#result`, new Request("http://127.0.0.1/"), { ...env, SECRETS_API_REQUIRE_AUTH: "false" });
   console.log(value.exposeString());
 }
 

@@ -148,7 +148,7 @@ const secretsApi = await start(process.env.BAOKIT_SECRETS_API, [], {
   until: (line) => line.includes(address),
   env: {
     BIND: address, OPENBAO_URL: url, OPENBAO_TOKEN: "root", TENANT_ALLOWED_MOUNTS: "secret", SECRETS_API_REQUIRE_AUTH: "true",
-    SECRETS_ENFORCE_SCOPES: "true", OIDC_ISSUER: idp.url, SECRETS_PUBLIC_URL: api,
+    SECRETS_ENFORCE_SCOPES: "true", OIDC_ISSUER: idp.url, SECRETS_PUBLIC_URL: api, TENANT_SALT: "the salt of these tests",
     SECRETS_ALLOWED_ORIGINS: [pages, ...ports.map((port) => `http://127.0.0.1:${port}`)].join(),
   },
 });

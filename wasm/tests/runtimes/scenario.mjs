@@ -2,7 +2,6 @@
 // It then rotates through the Secrets API, with a token bound to a key that the runtime generated.
 
 import { Client } from "baokit";
-import { Client as ApiClient } from "baokit/api";
 
 const TRACEPARENT = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
 
@@ -59,7 +58,7 @@ export async function scenario({ url, failing, api, tokens, roleId, secretId }) 
   const dpopKey = await crypto.subtle.generateKey({ name: "ECDSA", namedCurve: "P-256" }, false, ["sign", "verify"]);
   const body = JSON.stringify(await crypto.subtle.exportKey("jwk", dpopKey.publicKey));
   const token = async () => (await fetch(tokens, { method: "POST", body })).text();
-  const remote = ApiClient.viaSecretsApi(api, token, { dpopKey, fetch: recordingFetch });
+  const remote = Client.viaSecretsApi(api, token, { dpopKey, fetch: recordingFetch });
   remote.observe({ onStart: () => TRACEPARENT });
   equal((await remote.rotate(`${uri}#token`, "last")).newVersion, 4);
   equal((await remote.read(`${uri}#token`)).exposeString(), "last");

@@ -2,7 +2,6 @@
 // and an access token for the Secrets API. Prints "ok", or each unexpected result.
 
 import { Client } from "baokit";
-import { Client as ApiClient } from "baokit/api";
 
 const [url, accessToken] = process.argv.slice(2);
 const options = { url, token: "root", allowedMounts: ["secret", "openbao+lease:database"] };
@@ -50,7 +49,7 @@ await sendsOnce("lease", "GET /v1/database/creds/app", () => client.lease("openb
 const { token } = await client.sys().wrap({ token: "wrapped" }, 60);
 await sendsOnce("unwrap", "POST /v1/sys/wrapping/unwrap", () => client.sys().unwrap(token));
 
-const remote = ApiClient.viaSecretsApi(url, () => accessToken);
+const remote = Client.viaSecretsApi(url, () => accessToken);
 await sendsOnce("rotate through the Secrets API", "POST /api/", () => remote.rotate(`${uri}#token`, "eighth"));
 await sendsOnce("DELETE", `DELETE ${data}`, () => client.request("DELETE", `secret/data/${path}`));
 

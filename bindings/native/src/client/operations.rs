@@ -39,9 +39,9 @@ impl Client {
     /// Writes a new version of a secret: the whole secret, or one key if the URI has a fragment.
     ///
     /// The value can be a string, a map or JSON. Convert a struct with [`SecretValue::from_serialize`]. A string
-    /// that equals `[redacted]`, at any depth, fails with [`InvalidValue`](crate::Code::InvalidValue), because it is the
-    /// placeholder of a [`Redacted`](crate::Redacted) field. [`Client::allow_redacted_text`] turns that off. JSON that
-    /// you have serialised into a string isn't checked.
+    /// that contains `[redacted]` or is `**********`, at any depth, fails with
+    /// [`InvalidValue`](crate::Code::InvalidValue): that is how a printed secret or a [`Redacted`](crate::Redacted) field
+    /// looks. [`Client::allow_redacted_text`] turns that off.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -73,13 +73,11 @@ impl Client {
         value: impl Into<SecretValue>,
         options: WriteOptions,
     ) -> Result<Change> {
-        let value = value.into();
-        self.reject_placeholder(&value)?;
-        boxed::write_with(self.core(), uri.as_ref(), value, options).await
+        boxed::write_with(self.core(), uri.as_ref(), value.into(), options).await
     }
 
     /// Merges changes into the newest version of a secret (RFC 7396). Null removes a key. Like [`Client::write`], it
-    /// rejects the string `[redacted]`.
+    /// rejects a string that contains `[redacted]`.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -108,13 +106,14 @@ impl Client {
         changes: impl Into<SecretValue>,
         options: WriteOptions,
     ) -> Result<Change> {
-        let changes = changes.into();
-        self.reject_placeholder(&changes)?;
-        boxed::patch_with(self.core(), uri.as_ref(), changes, options).await
+        boxed::patch_with(self.core(), uri.as_ref(), changes.into(), options).await
     }
 
-    /// Replaces a value, and fails on a concurrent write, so that two rotations can't both succeed. It creates a
-    /// missing key or secret; [`Client::rotate_existing`] fails instead. Like [`Client::write`], it rejects `[redacted]`.
+    /// Replaces a value, and fails on a concurrent write, so that two rotations can't both succeed.
+    ///
+    /// The key or secret must exist, and keep its shape: the value can't be null, a string can't become empty or another
+    /// type, and a whole secret can't lose a key. [`Client::rotate_or_create`] checks neither, and nor does this call
+    /// through a Secrets API. Like [`Client::write`], it rejects `[redacted]`.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -125,15 +124,16 @@ impl Client {
     /// # client.write("openbao+kv2://secret/app/db", serde_json::json!({"user": "app", "password": "one"})).await?;
     /// let change = client.rotate("openbao+kv2://secret/app/db#password", "two").await?;
     /// assert_eq!((change.old_version, change.new_version), (1, 2));
+    ///
+    /// let misspelt = client.rotate("openbao+kv2://secret/app/db#passwd", "three").await.unwrap_err();
+    /// assert_eq!(misspelt.code(), baokit::Code::FragmentNotFound);
     /// # Ok(())
     /// # }
     /// ```
     ///
     /// See [`baokit_core::Client::rotate`] for the endpoints and errors.
     pub async fn rotate(&self, uri: impl AsRef<str>, value: impl Into<SecretValue>) -> Result<Change> {
-        let value = value.into();
-        self.reject_placeholder(&value)?;
-        boxed::rotate(self.core(), uri.as_ref(), value).await
+        boxed::rotate(self.core(), uri.as_ref(), value.into()).await
     }
 
     /// Lists a folder (`openbao+kv2://secret/app/`) page by page. An empty folder is not an error.
@@ -231,17 +231,37 @@ impl Client {
         boxed::read_many(self.core(), &uris).await
     }
 
-    /// Replaces a value like [`Client::rotate`], but fails if the key or secret doesn't exist.
+    /// Replaces a value like [`Client::rotate`], and never skips its checks: through a Secrets API, which has none, it
+    /// fails with [`NotSupported`](crate::Code::NotSupported).
     ///
     /// See [`baokit_core::Client::rotate_existing`] for an example and the errors.
     pub async fn rotate_existing(&self, uri: impl AsRef<str>, value: impl Into<SecretValue>) -> Result<Change> {
-        let value = value.into();
-        self.reject_placeholder(&value)?;
-        boxed::rotate_existing(self.core(), uri.as_ref(), value).await
+        boxed::rotate_existing(self.core(), uri.as_ref(), value.into()).await
+    }
+
+    /// Replaces a value like [`Client::rotate`], but creates a missing key or secret, and accepts any shape.
+    ///
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let server = baokit_devserver::DevServer::start().await?;
+    /// # let builder = baokit::Client::builder().url(server.url()).token(server.root_token());
+    /// # let client = builder.allowed_mounts(["secret"]).build()?;
+    /// let change = client.rotate_or_create("openbao+kv2://secret/app/api#token", "one").await?;
+    /// assert_eq!(change.created, Some(baokit::Created::Secret));
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// See [`baokit_core::Client::rotate_or_create`] for the errors.
+    #[doc(alias = "upsert")]
+    pub async fn rotate_or_create(&self, uri: impl AsRef<str>, value: impl Into<SecretValue>) -> Result<Change> {
+        boxed::rotate_or_create(self.core(), uri.as_ref(), value.into()).await
     }
 
     /// Rotates a secret to exactly one new version, even if it is interrupted and resumed.
-    /// [`rotation`](baokit_core::Client::rotation) creates the argument, which generates the value by default.
+    /// [`rotation`](baokit_core::Client::rotation) creates the argument, which generates the value by default. The key
+    /// or secret must exist and keep its shape, unless you add [`Rotation::or_create`].
     ///
     /// See [`baokit_core::Client::rotate_with`] for the endpoints and errors.
     pub async fn rotate_with(&self, uri: impl AsRef<str>, rotation: &Rotation) -> Result<Rotated> {

@@ -114,10 +114,10 @@ checks! {
     MOUNTS_NONE: Error, "Without allowed mounts, every request for a secret is rejected.";
     MOUNTS_MANY: Note, "A tenant should have access only to the mounts that it needs.";
     MOUNT_UNKNOWN: Warning, "The tenant can't store or read secrets in that mount.";
-    DEVELOPMENT_MODE: Warning, "Development mode exposes audit events to callers, and allows checks to be disabled.";
+    DEVELOPMENT_MODE: Warning, "Unless ENVIRONMENT names a production environment, checks can be disabled. The values dev and test also expose audit events to callers.";
     AUTH_OFF: Error, "Anyone who can reach the service can use it without a token.";
     SCOPES_OFF: Warning, "Any valid access token can read, write and destroy secrets.";
     AUDIENCE_MISSING: Note, "The service accepts tokens for the default audience, crud.secrets, which other installations use too.";
-    AUTHORIZATION_OFF: Note, "No policy decision point is queried, so scopes alone control access.";
+    AUTHORIZATION_OFF: Note, "No policy decision point is queried, so only scopes and rules control access.";
     SALT_MISSING: Warning, "A secret's reference in the audit log changes with every restart.";
 }

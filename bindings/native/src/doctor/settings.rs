@@ -114,16 +114,17 @@ pub(super) fn examine(name: &str, text: &str) -> SettingsReport {
     let mut report = |check: Check, what: &str, fix: &str| {
         examined.findings.push(check.found(format!("{name}: {what}"), fix));
     };
-    if service.is_development() && is_valid("ENVIRONMENT") {
+    if !service.is_production() && is_valid("ENVIRONMENT") {
         let what = if is_set("ENVIRONMENT") { "ENVIRONMENT is dev or test" } else { "ENVIRONMENT is not set" };
         report(DEVELOPMENT_MODE, what, "ENVIRONMENT=production");
     }
-    // No `is_valid` check is needed: the placeholder for an invalid value enables authentication.
-    if !service.require_auth {
+    // A service without authentication doesn't start unless that is explicit, which is already a finding.
+    let starts = service.check_serving().is_ok();
+    if starts && !service.require_auth {
         let fix = "SECRETS_API_REQUIRE_AUTH=true\nOIDC_ISSUER=https://ISSUER";
-        report(AUTH_OFF, "SECRETS_API_REQUIRE_AUTH is off", fix);
+        report(AUTH_OFF, "SECRETS_API_REQUIRE_AUTH is false", fix);
     }
-    if !service.enforce_scopes && is_valid("SECRETS_ENFORCE_SCOPES") {
+    if starts && !service.enforce_scopes && is_valid("SECRETS_ENFORCE_SCOPES") {
         report(SCOPES_OFF, "SECRETS_ENFORCE_SCOPES is off", "SECRETS_ENFORCE_SCOPES=true");
     }
     if !is_set("SECRETS_AUDIENCE") {
@@ -134,7 +135,8 @@ pub(super) fn examine(name: &str, text: &str) -> SettingsReport {
         );
     }
     if service.pdp.is_none() && is_valid("ENABLE_AUTHORIZATION") && is_valid("PDP_URL") {
-        report(AUTHORIZATION_OFF, "ENABLE_AUTHORIZATION is off", "ENABLE_AUTHORIZATION=true\nPDP_URL=https://PDP");
+        let what = if is_set("ENABLE_AUTHORIZATION") { "ENABLE_AUTHORIZATION is false" } else { "PDP_URL is not set" };
+        report(AUTHORIZATION_OFF, what, "ENABLE_AUTHORIZATION=true\nPDP_URL=https://PDP");
     }
     if service.salt.is_none() && is_valid("TENANT_SALT") {
         report(

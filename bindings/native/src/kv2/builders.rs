@@ -103,10 +103,7 @@ impl IntoFuture for WriteBuilder {
 
     fn into_future(self) -> Self::IntoFuture {
         let Self { kv2: Kv2 { client, mount }, path, data, cas } = self;
-        Box::pin(async move {
-            client.reject_placeholder(&data)?;
-            client.kv2_write(&mount, &path, &data, cas).await
-        })
+        Box::pin(async move { client.kv2_write(&mount, &path, &data, cas).await })
     }
 }
 
@@ -193,10 +190,7 @@ impl IntoFuture for PatchBuilder {
 
     fn into_future(self) -> Self::IntoFuture {
         let Self { kv2: Kv2 { client, mount }, path, changes, cas } = self;
-        Box::pin(async move {
-            client.reject_placeholder(&changes)?;
-            client.kv2_patch(&mount, &path, &changes, cas).await
-        })
+        Box::pin(async move { client.kv2_patch(&mount, &path, &changes, cas).await })
     }
 }
 

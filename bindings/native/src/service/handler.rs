@@ -42,8 +42,8 @@ impl Handler {
     /// Creates the handler. Without authentication, it serves only requests to `localhost`.
     ///
     /// # Errors
-    /// [`Code::MissingSetting`](crate::Code::MissingSetting) without `SECRETS_API_REQUIRE_AUTH`, unless `ENVIRONMENT`
-    /// is set to `dev` or `test`.
+    /// [`Code::MissingSetting`](crate::Code::MissingSetting) without `OIDC_ISSUER` or `SECRETS_API_REQUIRE_AUTH=false`,
+    /// and [`Code::InvalidSetting`](crate::Code::InvalidSetting) for that `false` in production.
     pub fn new(enforcer: Enforcer) -> crate::Result<Self> {
         enforcer.settings().check_public()?;
         let api = SecretsApi::new(enforcer);

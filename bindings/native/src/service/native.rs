@@ -28,6 +28,9 @@ pub(super) type CoreEnforcer = baokit_service::Enforcer<NativeHost, AnyStore<Nat
 /// Checks tenant, token, scope and policy on every secret access, and records each decision in the audit log. Clones
 /// share their state.
 ///
+/// It serves a caller only if a check is enabled, or if `SECRETS_API_REQUIRE_AUTH` is `false`. An application that
+/// authenticates its own callers, like this one, can set `SECRETS_ENFORCE_SCOPES=true`.
+///
 /// ```no_run
 /// # async fn example(uri: &str) -> Result<(), Box<dyn std::error::Error>> {
 /// use baokit::{Caller, Client, Enforcer};

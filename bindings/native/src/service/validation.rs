@@ -46,7 +46,7 @@ impl Validation {
         errors.extend(of_client.into_iter().chain(of_server));
         errors.extend(server.tls.as_ref().and_then(|files| files.load().err()));
         errors.extend(server.audit_file.as_deref().and_then(|path| check_audit_file(path).err()));
-        errors.extend(enforced.as_ref().and_then(|enforced| server.check_authentication(enforced).err()));
+        errors.extend(enforced.as_ref().and_then(|enforced| enforced.check_public().err()));
         errors.extend(client.as_ref().and_then(|client| NativeHost::new(client).err()));
         let misspelled = misspelled(names, &server.variables);
         let mut validation = Self { server, client, enforced, errors, misspelled, rule_warnings: Vec::new() };

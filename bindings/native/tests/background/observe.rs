@@ -238,7 +238,7 @@ async fn cancellation_outside_scoped_subscriber_ends_all_spans() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn concurrent_tasks_are_parents_of_their_own_operations() {
     let (telemetry, server) = (Telemetry::new(), DevServer::start().await.unwrap());
-    let client = builder(server.url()).token(server.root_token()).deadline(Duration::from_secs(60)).build().unwrap();
+    let client = builder(server.url()).token(server.root_token()).timeout(Duration::from_secs(60)).build().unwrap();
     let uris: Vec<_> = (0..16).map(|index| format!("openbao+kv2://secret/{index}#token")).collect();
     for uri in &uris {
         client.write(uri, "value").await.unwrap();

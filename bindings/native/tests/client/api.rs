@@ -48,13 +48,17 @@ async fn write_and_patch_reject_the_placeholder() {
         client.patch(DATABASE, &value).await.unwrap_err(),
         client.rotate(DATABASE, &value).await.unwrap_err(),
         client.rotate_existing(DATABASE, &value).await.unwrap_err(),
+        client.rotate_or_create(DATABASE, &value).await.unwrap_err(),
         kv2.write("app/db", &value).await.unwrap_err(),
         kv2.patch("app/db", &value).await.unwrap_err(),
     ] {
-        assert_eq!((error.code(), error.subject()), (Code::InvalidValue, Some("the value at '/password'")));
+        assert_eq!(error.code(), Code::InvalidValue);
+        assert!(error.to_string().contains("the value at '/password'"), "{error}");
     }
     let nested = client.write(DATABASE, json!({"replicas": [database]})).await.unwrap_err();
-    assert_eq!(nested.subject(), Some("the value at '/replicas/0/password'"));
+    assert!(nested.to_string().contains("the value at '/replicas/0/password'"), "{nested}");
+    let url = format!("postgres://app:{:?}@db", database.password);
+    assert_eq!(client.write(format!("{DATABASE}#url"), url).await.unwrap_err().code(), Code::InvalidValue);
     assert_eq!(client.read(DATABASE).await.unwrap().version(), 1);
 }
 
@@ -64,10 +68,33 @@ async fn stored_placeholder_survives_copies_and_writes_of_other_keys() {
     let lenient = client.allow_redacted_text().timeout(Duration::from_secs(10));
     lenient.kv2("secret").patch("app/db", json!({"mask": "[redacted]"})).await.unwrap();
 
-    client.write(format!("{DATABASE}#note"), "logged as [redacted]").await.unwrap();
+    client.write(format!("{DATABASE}#note"), "another key").await.unwrap();
     client.copy(DATABASE, "openbao+kv2://secret/copy", false).await.unwrap();
     client.move_to("openbao+kv2://secret/copy", "openbao+kv2://secret/moved", false).await.unwrap();
     assert_eq!(client.read("openbao+kv2://secret/moved").await.unwrap().expose_field("mask").unwrap(), "[redacted]");
+}
+
+#[tokio::test]
+async fn only_or_create_rotates_a_missing_value_or_changes_its_shape() {
+    let (_server, client) = start().await;
+    let cases = [
+        (format!("{DATABASE}#passwd"), json!("new"), Code::FragmentNotFound),
+        (format!("{DATABASE}-2#password"), json!("new"), Code::SecretNotFound),
+        (format!("{DATABASE}#password"), json!(40), Code::InvalidValue),
+        (DATABASE.to_owned(), json!({"password": "new"}), Code::InvalidValue),
+    ];
+    for (uri, value, code) in &cases {
+        assert_eq!(client.rotate(uri, value).await.unwrap_err().code(), *code);
+        assert_eq!(client.rotate_with(uri, &client.rotation().value(value)).await.unwrap_err().code(), *code);
+    }
+    assert_eq!(client.read(DATABASE).await.unwrap().version(), 1);
+
+    for (uri, value, _) in &cases {
+        client.rotate_or_create(uri, value).await.unwrap();
+        assert_eq!(client.read(uri).await.unwrap().expose(), value);
+    }
+    let generated = client.rotate_with(format!("{DATABASE}#token"), &client.rotation().or_create()).await.unwrap();
+    assert_eq!(generated.created, Some(baokit::Created::Key));
 }
 
 #[tokio::test]
@@ -175,7 +202,7 @@ fn path_setters_name_their_files() {
     let client = built.tls().client().unwrap();
     assert!(is_file(built.tls().ca().unwrap(), "ca"));
     assert!(is_file(&client.certificate, "certificate") && is_file(&client.key, "key"));
-    assert!(matches!(built.credential(), Some(Credential::TokenFile(file, _)) if file.ends_with("token")));
+    assert!(matches!(built.credential(), Some(Credential::TokenFile(file)) if file.ends_with("token")));
 
     let built = settings().jwt_path("app", path("jwt")).build().unwrap();
     assert!(

@@ -149,7 +149,9 @@ mod service {
             assert!(printed.contains("result: Ok(())"), "{store}: {printed}");
         }
         let issuer = ("OIDC_ISSUER", "https://issuer.example");
-        let printed = child("environment::service::child_main", &[issuer, ("SSL_CERT_FILE", "\"/absent/ca.pem\"")]);
+        let salt = ("TENANT_SALT", "0123456789abcdef");
+        let printed =
+            child("environment::service::child_main", &[issuer, salt, ("SSL_CERT_FILE", "\"/absent/ca.pem\"")]);
         assert!(printed.contains("INVALID_SETTING: SSL_CERT_FILE /absent/ca.pem"), "{printed}");
         let printed = child("environment::service::child_main", &[("SECRETS_STORE", "\"openbao+kv2://pep/state")]);
         assert!(printed.contains("INVALID_SETTING: SECRETS_STORE"), "{printed}");

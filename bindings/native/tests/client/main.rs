@@ -5,7 +5,13 @@
 
 mod api;
 mod environment;
+#[cfg(feature = "service")]
+#[allow(dead_code, reason = "shared with the service's tests")]
+#[path = "../../../../core/service/tests/service/bearer/keys.rs"]
+mod keys;
 mod networks;
+#[cfg(feature = "axum")]
+mod service_closed;
 #[cfg(feature = "doctor")]
 mod service_doctor;
 #[cfg(all(feature = "service", unix))]

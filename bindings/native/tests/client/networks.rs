@@ -35,7 +35,7 @@ async fn wrong_proxy_password_is_sent_once() {
 
 #[tokio::test]
 async fn unreachable_proxy_is_named() {
-    let builder = builder("https://openbao.test:8200").proxy("http://127.0.0.1:1").deadline(Duration::from_secs(1));
+    let builder = builder("https://openbao.test:8200").proxy("http://127.0.0.1:1").timeout(Duration::from_secs(1));
     let error = builder.build().unwrap().read(URI).await.unwrap_err();
     assert!(error.advice().starts_with("check the proxy"), "{error}");
 }
@@ -43,7 +43,7 @@ async fn unreachable_proxy_is_named() {
 #[tokio::test]
 #[ignore = "run by `unreachable_server_error_names_an_ignored_proxy`"]
 async fn print_error_of_unreachable_server() {
-    let client = builder("http://127.0.0.1:1").deadline(Duration::from_secs(1)).build().unwrap();
+    let client = builder("http://127.0.0.1:1").timeout(Duration::from_secs(1)).build().unwrap();
     println!("{}", client.read(URI).await.unwrap_err());
 }
 
@@ -61,7 +61,7 @@ async fn hanging_handshake_is_reported_as_a_failure_to_connect() {
     // The kernel accepts the connections, and nothing reads from them.
     let listeners = [TcpListener::bind("127.0.0.1:0").await.unwrap(), TcpListener::bind("127.0.0.1:0").await.unwrap()];
     let urls = listeners.iter().map(|listener| format!("https://{}", listener.local_addr().unwrap()));
-    let client = builder("https://openbao.test").urls(urls).deadline(Duration::from_secs(3)).build().unwrap();
+    let client = builder("https://openbao.test").urls(urls).timeout(Duration::from_secs(3)).build().unwrap();
     // A read's first attempts have less time than the usual connect timeout.
     let error = client.request("GET", "sys/mounts", None).await.unwrap_err();
     assert_eq!(error.code(), Code::ServerUnreachable, "{error}");

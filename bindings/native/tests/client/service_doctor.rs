@@ -33,7 +33,10 @@ impl Folder {
     /// Checks [`GOOD`] with the variables in `lines` added or overridden. `DIR` expands to this folder.
     fn examine(&self, lines: &str) -> Report {
         let kept = GOOD.lines().filter(|line| !lines.contains(line.split_inclusive('=').next().unwrap()));
-        let text = kept.chain(lines.lines()).collect::<Vec<_>>().join("\n");
+        self.examine_only(&kept.chain(lines.lines()).collect::<Vec<_>>().join("\n"))
+    }
+
+    fn examine_only(&self, text: &str) -> Report {
         let path = self.0.join("app.env");
         fs::write(&path, text.replace("DIR", self.0.to_str().unwrap())).unwrap();
         #[cfg(unix)]
@@ -88,6 +91,36 @@ fn settings_that_prevent_startup_are_errors() {
         assert!(is_named && report.exit_status() == 1, "{lines}: {report}");
         assert!(!report.to_json().contains("canary"), "{report}");
     }
+}
+
+#[test]
+fn findings_follow_the_derived_checks() {
+    let folder = Folder::new("derived");
+    let examine = |lines: &str| {
+        let client = GOOD.split("ENVIRONMENT").next().unwrap();
+        folder.examine_only(&format!("{client}SECRETS_AUDIENCE=billing\nTENANT_SALT=0123456789abcdef\n{lines}"))
+    };
+    let servers = "ENVIRONMENT=production\nOIDC_ISSUER=https://issuer.internal\nPDP_URL=https://pdp.internal\n";
+    for (lines, codes) in [
+        (servers, &[][..]),
+        (&format!("{servers}SECRETS_ENFORCE_SCOPES=false"), &["SCOPES_OFF"]),
+        (&format!("{servers}ENABLE_AUTHORIZATION=false"), &["AUTHORIZATION_OFF"]),
+        (&format!("{servers}SECRETS_API_REQUIRE_AUTH=false"), &["AUTH_OFF", "SCOPES_OFF", "SETTINGS_REFUSED"]),
+        ("", &["AUTHORIZATION_OFF", "DEVELOPMENT_MODE", "SETTINGS_REFUSED"]),
+        ("SECRETS_API_REQUIRE_AUTH=false", &["AUTHORIZATION_OFF", "AUTH_OFF", "DEVELOPMENT_MODE", "SCOPES_OFF"]),
+    ] {
+        let report = examine(lines);
+        let mut found: Vec<_> = report.findings.iter().map(|finding| finding.code).collect();
+        found.sort_unstable();
+        assert_eq!(found, codes, "{lines}: {report}");
+    }
+    let text = examine("").to_string();
+    assert!(text.contains("OIDC_ISSUER") && text.contains("SECRETS_API_REQUIRE_AUTH=false"), "{text}");
+
+    // The fixes for an open service leave no finding.
+    let open = examine("SECRETS_API_REQUIRE_AUTH=false");
+    let fixes: Vec<_> = open.findings.iter().map(|finding| finding.fix.as_str()).collect();
+    assert_eq!(examine(&fixes.join("\n")).findings, []);
 }
 
 #[test]

@@ -1,9 +1,5 @@
 //! Tests that the native verifier and the Rust implementation accept the same access tokens and DPoP proofs.
 
-#[allow(dead_code, reason = "shared with the service's tests")]
-#[path = "../../../../core/service/tests/service/bearer/keys.rs"]
-mod keys;
-
 use std::future::pending;
 use std::time::Duration;
 
@@ -12,12 +8,13 @@ use baokit::service::{Code, Host, NativeSignatures, Now, Settings};
 use baokit_core::http::{Failure, Request, Response};
 use base64ct::{Base64UrlUnpadded, Encoding};
 use futures_util::FutureExt;
-use keys::{Counter, Key, encode, hash, with};
 use p384::ecdsa::signature::Signer as _;
 use rsa::signature::{RandomizedSigner as _, SignatureEncoding as _};
 use rsa::traits::PrivateKeyParts as _;
 use serde_json::{Value, json};
 use sha2::Sha256;
+
+use crate::keys::{Counter, Key, encode, hash, with};
 
 const NOW: u64 = 1_800_000_000;
 const ISSUER: &str = "https://issuer.example";
@@ -50,6 +47,7 @@ fn assert_both(issuer: &Issuer, authorization: &str, dpop: &[&str], expected: Re
     let settings = Settings::from_lookup(|key| match key {
         "OIDC_ISSUER" | "AUTH_JWKS_URL" => Some(ISSUER.to_owned()),
         "SECRETS_PUBLIC_URL" => Some(PUBLIC_URL.to_owned()),
+        "TENANT_SALT" => Some("0123456789abcdef".to_owned()),
         _ => None,
     });
     let (settings, authorization) = (settings.unwrap(), [authorization]);

@@ -9,7 +9,7 @@ use serde_json::json;
 use crate::support::{self, Behaviour, MockServer, SECRET, TestCa, URI, json as json_response};
 
 fn builder(server: &MockServer) -> Builder {
-    support::builder(&server.url).deadline(Duration::from_secs(1))
+    support::builder(&server.url).timeout(Duration::from_secs(1))
 }
 
 #[tokio::test]
@@ -20,7 +20,7 @@ async fn silent_server_times_out_within_100_ms_of_deadline() {
         let mut late = Duration::MAX;
         // Retry, since a busy machine can delay any single attempt.
         for _ in 0..5 {
-            let client = builder(&server).deadline(deadline).build().unwrap();
+            let client = builder(&server).timeout(deadline).build().unwrap();
             let start = Instant::now();
             let error = client.read(URI).await.unwrap_err();
             late = start.elapsed().saturating_sub(deadline);
@@ -36,7 +36,7 @@ async fn silent_server_times_out_within_100_ms_of_deadline() {
 #[tokio::test]
 async fn dropping_operation_cancels_request() {
     let server = MockServer::start(Behaviour::Silence).await;
-    let client = builder(&server).deadline(Duration::from_secs(60)).build().unwrap();
+    let client = builder(&server).timeout(Duration::from_secs(60)).build().unwrap();
     let read = tokio::spawn(async move { client.read(URI).await });
     while server.seen().is_empty() {
         tokio::time::sleep(Duration::from_millis(5)).await;
@@ -71,7 +71,7 @@ async fn only_configured_ca_is_trusted() {
     let (ca, other) = (TestCa::new(), TestCa::new());
     let server = MockServer::serve(json_response(200, SECRET), Some(ca.server("127.0.0.1", None))).await;
     tls(&server, &ca).build().unwrap().read(URI).await.unwrap();
-    let error = tls(&server, &other).deadline(Duration::from_secs(20)).build().unwrap().read(URI).await.unwrap_err();
+    let error = tls(&server, &other).timeout(Duration::from_secs(20)).build().unwrap().read(URI).await.unwrap_err();
     assert_eq!((error.code(), error.tries()), (Code::TlsFailed, 1), "{error}");
 
     let misnamed = MockServer::serve(json_response(200, SECRET), Some(ca.server("127.0.0.2", None))).await;

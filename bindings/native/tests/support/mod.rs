@@ -28,7 +28,7 @@ pub const SECRET: &str =
 
 /// Returns a builder for a client that can read [`URI`] from `url`.
 pub fn builder(url: &str) -> Builder {
-    Client::builder().url(url).token("root").allowed_mounts(["secret"]).deadline(Duration::from_secs(10))
+    Client::builder().url(url).token("root").allowed_mounts(["secret"]).timeout(Duration::from_secs(10))
 }
 
 /// A logger that records the level, target and message of each event.

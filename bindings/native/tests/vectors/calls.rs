@@ -45,6 +45,7 @@ pub(crate) async fn call(client: &Client, step: &Value) -> Result<Value> {
         "write" => client.write_with(uri(), value(), options).await.map(change),
         "patch" => client.patch_with(uri(), value(), options).await.map(change),
         "rotate" if step["must_exist"] == true => client.rotate_existing(uri(), value()).await.map(change),
+        "rotate" if step["must_exist"] == false => client.rotate_or_create(uri(), value()).await.map(change),
         "rotate" => client.rotate(uri(), value()).await.map(change),
         "delete" => client.delete(uri()).await.map(|()| json!({})),
         "versions" => client.versions(uri()).await.map(|found| versions(&found)),
@@ -68,6 +69,11 @@ pub(crate) async fn call(client: &Client, step: &Value) -> Result<Value> {
             None => kv2().delete_newest(path()).await,
         }
         .map(|()| json!({})),
+        "kv2_destroy_secret" => kv2().destroy_secret(path()).await.map(|()| json!({})),
+        "move_all" => client
+            .move_with(uri(), text(step, "to"), baokit::CopyOptions::new().all_versions(true))
+            .await
+            .map(|_| json!({})),
         "kv2_versions" => kv2().versions(path()).await.map(|found| versions(&found)),
         "request" => {
             let body = (!step["body"].is_null()).then(|| SecretValue::from(&step["body"]));

@@ -50,6 +50,11 @@ pub(crate) async fn rotate_applied(client: &Client, step: &Value) -> Value {
     if !step["value"].is_null() {
         rotation = rotation.value(&step["value"]);
     }
+    match step["must_exist"].as_bool() {
+        Some(true) => rotation = rotation.must_exist(),
+        Some(false) => rotation = rotation.or_create(),
+        None => {}
+    }
     if let Some(seconds) = step["if_older_than"].as_u64() {
         rotation = rotation.if_older_than(Duration::from_secs(seconds));
     }

@@ -34,7 +34,7 @@ record Source(String text) {
         return new Source(found.group());
     }
 
-    /** Returns the public member functions that aren't deprecated. */
+    /** Returns the public member functions. */
     List<Function> functions() {
         List<Function> functions = new ArrayList<>();
         for (String member : text.split("\n *\n")) {
@@ -44,7 +44,6 @@ record Source(String text) {
             if (count > 1 || !found.find()) throw new IllegalStateException("can't parse this as one function:\n" + member);
             // No blank line separates the first member from the class's own comment and header.
             String preamble = member.substring(0, found.start()).replaceFirst("(?ms)\\A.*^public .*?\\{$", "");
-            if (preamble.contains("@Deprecated")) continue;
             // Split at the commas that precede a name, and not at those between type arguments.
             List<Parameter> parameters = parameters(found.group(3).split(",\\s*(?=(vararg )?`?\\w+`?: |$)"));
             String result = found.group(4) == null ? "Unit" : simpleType(found.group(4));

@@ -37,8 +37,6 @@ final class Types {
             case "UByte" -> new Value("Int", code + ".toInt()");
             case "UInt", "ULong" -> new Value("Long", code + ".toLong()");
             case "Sys", "Raft", "AppRole" -> new Value("Blocking" + type, "Blocking" + type + "(" + code + ", timeout)");
-            // `BlockingClient.list` was released with the record itself.
-            case "Names" -> new Value(type, code);
             default -> ffi.hasRecord(type) ? new Value(use(type), use(type) + "(" + code + ")") : new Value(usable(type), code);
         };
     }

@@ -45,7 +45,7 @@ impl Inherited {
     pub(super) fn names_token_file(&self, provider: Provider, environment: &Environment) -> bool {
         let settings =
             SettingsBuilder::from_lookup(provider, |name| environment.text(name)).url(DEFAULT_ADDRESS).build();
-        let Some(Credential::TokenFile(file, _)) = settings.as_ref().ok().and_then(Settings::credential) else {
+        let Some(Credential::TokenFile(file)) = settings.as_ref().ok().and_then(Settings::credential) else {
             return false;
         };
         let is_inherited = |name: &str| self.0.text(name).is_some_and(|path| path == **file);

@@ -56,6 +56,21 @@ fn own_advice(error: &baokit::Error) -> Option<Vec<String>> {
         (_, Some(Cause::DestinationExists)) => {
             "to add a version to an existing destination, use --overwrite".to_owned()
         }
+        (_, Some(Cause::DestinationDropsVersions)) => {
+            let tool = if error.is_for_vault() { "vault" } else { "bao" };
+            return Some(vec![
+                format!(
+                    "raise the destination's limit with `{tool} kv metadata patch -max-versions=N`, and repeat the \
+                     move with --overwrite"
+                ),
+                "if you don't need the oldest versions, delete the source instead".to_owned(),
+            ]);
+        }
+        (_, Some(Cause::RotationNeedsSteps)) => {
+            let retired = "if that system is retired, run `bao kv metadata patch \
+                           -remove-custom-metadata=baokit_rotation` on the secret, and delete any stage";
+            return Some(vec!["add --apply and --test".to_owned(), retired.to_owned()]);
+        }
         _ if error.refers_to_server_messages() && is_direct => {
             let tool = if error.is_for_vault() { "vault" } else { "bao" };
             format!("correct the request: `{tool}` shows the server's reason if you repeat it there")

@@ -131,7 +131,7 @@ pub fn trim(text: &str) -> &str {
 /// Keeps a failed command earlier in the pipeline from erasing a value.
 fn not_empty(text: &str) -> Result<&str> {
     if text.is_empty() {
-        return Err(Error::usage(r#"the input is empty; to store an empty string, pass "" with --parse-json"#));
+        return Err(Error::usage(r#"the input is empty; to store an empty string, `write` "" with --parse-json"#));
     }
     Ok(text)
 }

@@ -5,7 +5,6 @@ use std::num::NonZeroU64;
 use baokit::{Client, Code, ReadOptions, Rotation, Secret, SecretUri};
 use serde_json::json;
 
-use super::rotate::warn_of_target;
 use super::write::wrote;
 use super::{Format, parse_whole};
 use crate::base::{Base, FOR_CHANGE, Outcome};
@@ -64,6 +63,14 @@ pub async fn execute(client: &Client, arguments: &Arguments) -> Result<()> {
         }
     };
     Err(Error::new(FAILURE, message))
+}
+
+/// Warns that a value of `old_version` was replaced in OpenBao, but not in its target.
+fn warn_of_target(old_version: u64) {
+    log::warn!(
+        "the last rotation also changed another system, which this didn't: change the value there too, or roll back to \
+         version {old_version} and use `rotate --apply`"
+    );
 }
 
 /// Reads one version, and confirms that it hasn't been deleted or destroyed, unless strong reads are blocked.

@@ -10,7 +10,7 @@ use serde_json::json;
 
 use self::steps::{Commands, Steps};
 use super::parse;
-use super::write::{self, NOTE_TIMEOUT, report_replacement, wrote};
+use super::write::{self, report_replacement, wrote};
 use crate::environment::Environment;
 use crate::error::{Error, Result};
 use crate::output;
@@ -31,7 +31,7 @@ Its output is hidden, because it may contain a secret."#;
 pub struct Rotate {
     #[command(flatten)]
     pub target: write::Arguments,
-    /// Creates a missing key or secret instead of failing. A Secrets API requires it
+    /// Allows a missing key or secret, and a value with other keys or types. A Secrets API requires it
     #[arg(long)]
     create: bool,
     /// Generates a random value for the key, and doesn't print it. It is the default with --apply
@@ -74,7 +74,7 @@ pub async fn execute(client: &Client, arguments: &Rotate, environment: &Environm
     let rotated = if has_steps {
         run_steps(client, arguments, &rotation, environment).await?
     } else {
-        generate(client, arguments, &rotation).await?
+        client.rotate_with(&arguments.target.uri, &rotation).await?
     };
     let format = arguments.target.format;
     if rotated.old_version == rotated.new_version {
@@ -90,8 +90,8 @@ impl Rotate {
     fn rotation(&self, client: &Client) -> Result<Rotation> {
         let write::Arguments { uri, input, .. } = &self.target;
         let mut rotation = client.rotation();
-        if !self.create {
-            rotation = rotation.must_exist();
+        if self.create {
+            rotation = rotation.or_create();
         }
         if let Some(period) = self.if_older_than {
             rotation = rotation.if_older_than(period);
@@ -122,29 +122,12 @@ async fn replace(client: &Client, arguments: &Rotate) -> Result<()> {
     let write::Arguments { uri, input, format } = &arguments.target;
     let value = input.replacement(uri)?;
     let keys = members(value.expose()).map(|(key, _)| key.clone()).collect();
-    let change =
-        if arguments.create { client.rotate(uri, value).await? } else { client.rotate_existing(uri, value).await? };
+    let change = if arguments.create {
+        client.rotate_or_create(uri, value).await?
+    } else {
+        client.rotate_existing(uri, value).await?
+    };
     report_replacement(client, uri, *format, &change, &keys).await
-}
-
-async fn generate(client: &Client, arguments: &Rotate, rotation: &Rotation) -> Result<Rotated> {
-    let uri = parse(&arguments.target.uri)?;
-    // The rotation overwrites the record. This read only serves a warning, so it may fail.
-    let before = client.timeout(NOTE_TIMEOUT.min(client.settings().deadline())).metadata(uri.whole().as_str()).await;
-    let has_target = before.is_ok_and(|it| Rotation::has_target(it.custom_metadata(), uri.fragment().as_deref()));
-    let rotated = client.rotate_with(&arguments.target.uri, rotation).await?;
-    if has_target && rotated.old_version != rotated.new_version {
-        warn_of_target(rotated.old_version);
-    }
-    Ok(rotated)
-}
-
-/// Warns that a value of `old_version` was replaced in OpenBao, but not in its target.
-pub fn warn_of_target(old_version: u64) {
-    log::warn!(
-        "the last rotation also changed another system, which this didn't: change the value there too, or roll back to \
-         version {old_version} and use `rotate --apply`"
-    );
 }
 
 async fn run_steps(

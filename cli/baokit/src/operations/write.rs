@@ -15,7 +15,7 @@ use crate::transfer::{members, without_own_envelope};
 use crate::{difference, output, shell};
 
 /// The limit for a read that only serves a note.
-pub const NOTE_TIMEOUT: Duration = Duration::from_secs(5);
+const NOTE_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, clap::Args)]
 pub struct Arguments {

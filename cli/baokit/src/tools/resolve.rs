@@ -34,14 +34,11 @@ pub async fn execute(text: &str, options: &Options, environment: &Environment) -
     }
 }
 
-/// Formats a setting. The Python spellings are the released output of `python -m baokit resolve`.
+/// Formats a setting. Strings and lists have no quotes or brackets.
 fn display(value: &Value) -> String {
     match value {
-        Value::Null => "None".to_owned(),
-        Value::Bool(true) => "True".to_owned(),
-        Value::Bool(false) => "False".to_owned(),
         Value::String(text) => text.clone(),
         Value::Array(items) => items.iter().map(display).collect::<Vec<_>>().join(", "),
-        Value::Number(_) | Value::Object(_) => value.to_string(),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::Object(_) => value.to_string(),
     }
 }

@@ -177,6 +177,9 @@ pub fn secrets_api(fixture: &Fixture) -> String {
     let settings = move |name: &str| match name {
         "SECRETS_API_REQUIRE_AUTH" => Some("true".to_owned()),
         "OIDC_ISSUER" => Some(issuer.clone()),
+        // The caller has no scopes.
+        "SECRETS_ENFORCE_SCOPES" => Some("false".to_owned()),
+        "TENANT_SALT" => Some("the salt of these tests".to_owned()),
         _ => None,
     };
     std::thread::spawn(move || {

@@ -1,4 +1,4 @@
-//! `import` and `rotate` keep keys and types, or report their loss.
+//! `import`, `rotate` and `move` keep keys, types and versions, or report their loss.
 
 use serde_json::{Value, json};
 
@@ -59,14 +59,58 @@ fn yaml_import_reports_a_dropped_decimal_point() {
 }
 
 #[test]
-fn rotation_of_a_whole_secret_names_the_removed_keys() {
+fn rotation_with_create_names_the_removed_keys() {
     let fixture = Fixture::new();
-    for options in [&[][..], &["--create"]] {
-        fixture.put("app", json!({"user": "app", "password": "old"}));
-        let rotate = || fixture.command(&["rotate", "secret/app"]).args(options).feed(r#"{"password": "new"}"#);
-        rotate().warning("removed 1 key (user); to undo the write: baokit rollback");
-        rotate().quiet();
+    fixture.put("app", json!({"user": "app", "password": "old"}));
+    let rotate = || fixture.command(&["rotate", "secret/app", "--create"]).feed(r#"{"password": "new"}"#);
+    rotate().warning("removed 1 key (user); to undo the write: baokit rollback");
+    rotate().quiet();
+}
+
+#[test]
+fn rotation_refuses_another_shape_which_write_stores() {
+    let fixture = Fixture::new();
+    let old = json!({"user": "app", "password": "old"});
+    for (uri, input, reason) in [
+        ("secret/app", r#"{"password": "marker"}"#, r#"lacks the key "user""#),
+        ("secret/app#password", "40", "a number"),
+        ("secret/app#password", "null", "null"),
+        ("secret/app#password", r#""""#, "an empty string"),
+        ("secret/app#password", r#"{"password": "marker"}"#, "an object"),
+    ] {
+        fixture.put("app", old.clone());
+        fixture.file("value", input);
+        let run = |command: &[&str]| fixture.command(command).args([uri, "--file", "value", "--parse-json"]).finish();
+        for command in [&["rotate"][..], &["rotate", "--apply", "touch applied", "--test", "true"]] {
+            let stderr = run(command).failure(2, reason);
+            assert!(stderr.contains("use write") && !stderr.contains("marker"), "{stderr}");
+        }
+        assert_eq!(fixture.get("app"), old);
+        assert!(!fixture.home().join("applied").exists());
+        run(&["write"]).success();
     }
+}
+
+#[test]
+fn move_keeps_the_source_if_the_destination_drops_versions() {
+    let real = Real::new();
+    for number in 1..=3 {
+        real.write("secret/app", json!({"number": number}));
+    }
+    for destination in ["copied", "moved"] {
+        real.post(&format!("secret/metadata/{destination}"), json!({"max_versions": 2}));
+    }
+    real.run(&["copy", "secret/app", "secret/copied", "--all-versions"]).warning("VERSIONS_DROPPED");
+    let move_all = || real.command(&["move", "secret/app", "secret/moved", "--all-versions"]);
+    let stderr = move_all().finish().failure(1, "the destination was written");
+    assert!(stderr.contains("`bao kv metadata patch -max-versions=N`") && stderr.contains("--overwrite"), "{stderr}");
+    for path in ["secret/app#number", "secret/moved#number"] {
+        assert_eq!(real.run(&["read", path]).success().trim(), "3");
+    }
+
+    real.bao(&["kv", "metadata", "patch", "-max-versions=10", "secret/moved"]).success();
+    move_all().arg("--overwrite").finish().success();
+    real.run(&["read", "secret/app"]).failure(3, "SECRET_DELETED");
 }
 
 #[test]

@@ -29,6 +29,7 @@ mod messages;
 #[cfg(target_os = "linux")]
 mod notify;
 mod oidc;
+mod old_exports;
 mod operations;
 mod passed_token;
 mod paths;

@@ -173,7 +173,32 @@ fn changing_an_applied_value_warns() {
     assert!(!fixture.run(&["rollback", "secret/app/db", "2"]).stderr.contains("another system"));
     fixture.run(&["rollback", "secret/app/db", "1"]).warning("another system");
     assert!(fixture.run(&["rotate", KEY, "--generate", "--if-older-than", "1d"]).quiet().starts_with("Not due"));
-    fixture.run(&["rotate", KEY, "--generate"]).warning("another system");
+}
+
+#[test]
+fn generate_refuses_a_key_that_is_rotated_with_steps_on_a_real_server() {
+    let real = Real::new();
+    real.write("secret/app/db", old());
+    let with_steps = ["rotate", KEY, "--generate", "--apply", "true", "--test", "true"];
+    real.run(&with_steps).quiet();
+    for more in [&[][..], &["--create"]] {
+        let stderr = real.command(&["rotate", KEY, "--generate"]).args(more).finish().failure(2, "--apply and --test");
+        assert!(stderr.contains("-remove-custom-metadata=baokit_rotation"), "{stderr}");
+    }
+    assert_eq!(real.run(&with_steps).quiet(), "Wrote version 3.\n");
+
+    real.bao(&["kv", "metadata", "patch", "-remove-custom-metadata=baokit_rotation", "secret/app/db"]).success();
+    assert_eq!(real.run(&["rotate", KEY, "--generate"]).quiet(), "Wrote version 4.\n");
+}
+
+#[test]
+fn destroy_all_keeps_the_stage_of_a_failed_rotation() {
+    let fixture = with_secret();
+    rotate(&fixture, "true", "false", &[]).failure(1, "no --undo");
+    expire_lease(&fixture);
+    fixture.run(&["destroy", "--all", "secret/app/db", "--yes"]).failure(1, "stage of an unfinished rotation");
+    assert_eq!(fixture.get("app/db"), old());
+    assert!(fixture.get(STAGE).is_object());
 }
 
 #[test]

@@ -140,6 +140,12 @@ impl Real {
         self.command(arguments).finish()
     }
 
+    /// Runs OpenBao's own command, with the root token.
+    pub fn bao(&self, arguments: &[&str]) -> Outcome {
+        let mut command = self.fixture.program(self.server.version().binary().unwrap());
+        command.env("BAO_ADDR", self.server.url()).env("BAO_TOKEN", self.server.root_token()).args(arguments).finish()
+    }
+
     pub fn post(&self, path: &str, body: Value) -> Value {
         api(self.server.address(), "POST", path, body)
     }

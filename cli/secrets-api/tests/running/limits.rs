@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
 
-use crate::support::{Service, TempDir, program, root};
+use crate::support::{Service, TempDir, root, run};
 
 /// Runs `test` with the environment of a process that sees 96 cores, and may have `limit` threads.
 fn with_thread_limit(limit: usize, test: impl FnOnce(&[(&str, &str)])) {
@@ -30,7 +30,7 @@ fn service_starts_with_fewer_threads_than_cores() {
 #[test]
 fn too_few_threads_are_a_startup_error() {
     with_thread_limit(1, |environment| {
-        let output = program(environment).output().unwrap();
+        let output = run(environment, &[]);
         let message = String::from_utf8(output.stderr).unwrap();
         assert_eq!(output.status.code(), Some(1), "{message}");
         assert!(message.contains("raise the limit on threads"), "{message}");

@@ -25,7 +25,7 @@ fn traced_read(builder: Builder) -> (SpanData, SpanData) {
     let tracer = SdkTracerProvider::builder().with_simple_exporter(exporter.clone()).build().tracer("test");
     let layer = tracing_opentelemetry::layer().with_tracer(tracer);
     let _default = tracing::subscriber::set_default(tracing_subscriber::registry().with(layer).with(LevelFilter::INFO));
-    let client = builder.allowed_mounts(["secret"]).deadline(TIMEOUT).build().unwrap();
+    let client = builder.allowed_mounts(["secret"]).timeout(TIMEOUT).build().unwrap();
     client.observe(Tracing::new()).unwrap();
     let read = client.read("openbao+kv2://secret/app/api#token").instrument(tracing::info_span!("caller"));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
@@ -100,7 +100,8 @@ fn one_trace_id_links_caller_service_pdp_and_openbao() {
     // A write keeps its trace after the caller has disconnected.
     let parent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
     pdp.hold(true);
-    let (bearer, body) = (issuer.bearer(json!({})), r#"{"uri":"openbao+kv2://secret/late","value":{"token":"v"}}"#);
+    let bearer = issuer.bearer(json!({"scope": "secrets.write"}));
+    let body = r#"{"uri":"openbao+kv2://secret/late","value":{"token":"v"}}"#;
     let mut socket = TcpStream::connect(service.address).unwrap();
     let head = "POST /api/secrets HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json";
     let headers = format!("Authorization: {bearer}\r\ntraceparent: {parent}\r\nContent-Length: {}", body.len());

@@ -11,13 +11,14 @@ use std::fs;
 use std::io::{BufRead, BufReader, Read};
 use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStderr, Command, ExitStatus, Stdio};
+use std::process::{Child, ChildStderr, Command, ExitStatus, Output, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::mpsc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use axum::Router;
+use baokit_devserver::DevServer;
 use baokit_openbao::wire::{self, Reply};
 use rcgen::{CertificateParams, KeyPair};
 use rustix::process::{Pid, Signal, kill_process};
@@ -28,6 +29,9 @@ use tokio::sync::oneshot;
 pub const TIMEOUT: Duration = Duration::from_secs(30);
 /// A marker that must never appear in logs, audit events or errors.
 pub const CANARY: &str = "canary-4a7e1d";
+/// The setting that lets the service run without authentication.
+pub const OPEN: (&str, &str) = ("SECRETS_API_REQUIRE_AUTH", "false");
+pub const SALT: (&str, &str) = ("TENANT_SALT", "0123456789abcdef0123456789abcdef");
 
 /// A temporary directory, removed on drop.
 pub struct TempDir(PathBuf);
@@ -95,36 +99,100 @@ pub fn program(environment: &[(&str, &str)]) -> Command {
     command
 }
 
+/// Returns the settings of a client of the dev server.
+pub fn connect_to(server: &DevServer) -> [(&str, &str); 3] {
+    [("OPENBAO_URL", server.url()), ("OPENBAO_TOKEN", server.root_token()), ("TENANT_ALLOWED_MOUNTS", "secret")]
+}
+
+/// Adds the settings that the service needs to start, unless `environment` has its own: the dev server, and either no
+/// authentication or the salt that authentication needs.
+pub fn with_defaults<'a>(server: &'a DevServer, environment: &[(&'a str, &'a str)]) -> Vec<(&'a str, &'a str)> {
+    let has = |key: &str| environment.iter().any(|(name, _)| *name == key);
+    let mut all = Vec::new();
+    if !has("OPENBAO_URL") && !has("VAULT_AGENT_ADDR") {
+        all.extend(connect_to(server));
+    }
+    let access = if has("OIDC_ISSUER") { SALT } else { OPEN };
+    if !has(access.0) {
+        all.push(access);
+    }
+    all.extend(environment);
+    all
+}
+
+/// Returns the output and exit status of `--check`, [with the defaults](with_defaults).
+pub fn check(environment: &[(&str, &str)]) -> (String, Option<i32>) {
+    check_exactly(&with_defaults(&DevServer::start_blocking().unwrap(), environment))
+}
+
+/// Returns the output and exit status of `--check`, with only the given environment.
+pub fn check_exactly(environment: &[(&str, &str)]) -> (String, Option<i32>) {
+    let output = program(environment).arg("--check").output().unwrap();
+    (String::from_utf8(output.stdout).unwrap(), output.status.code())
+}
+
+/// Runs the binary with only the given environment until it exits, and returns its output.
+pub fn run(environment: &[(&str, &str)], arguments: &[&str]) -> Output {
+    let mut child = program(environment).args(arguments).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    // A service that starts by mistake must not outlive the test.
+    let end = Instant::now() + TIMEOUT;
+    while child.try_wait().unwrap().is_none() && Instant::now() < end {
+        std::thread::sleep(Duration::from_millis(10));
+    }
+    let _ = child.kill();
+    child.wait_with_output().unwrap()
+}
+
 /// A running service, killed on drop.
 pub struct Service {
     child: Child,
     pub address: SocketAddr,
     /// The startup banner.
     pub banner: String,
-    /// The example commands in the banner.
+    /// The example commands in the banner. A service with authentication prints none.
     pub calls: Vec<String>,
     output: std::sync::Mutex<mpsc::Receiver<String>>,
     folder: TempDir,
+    server: Option<DevServer>,
 }
 
 impl Service {
+    /// Starts the service [with the defaults](with_defaults).
     pub fn start(environment: &[(&str, &str)]) -> Self {
         let folder = TempDir::new();
         let log = fs::File::create(folder.path("log")).unwrap();
         Self::with_log(environment, folder, log.into())
     }
 
-    /// Starts the service with its standard error redirected to `log`.
+    /// Starts the service with only the given environment.
+    pub fn start_exactly(environment: &[(&str, &str)]) -> Self {
+        let folder = TempDir::new();
+        let log = fs::File::create(folder.path("log")).unwrap();
+        Self::spawn(environment, folder, log.into())
+    }
+
+    /// Like `start`, with standard error redirected to `log`.
     pub fn with_log(environment: &[(&str, &str)], folder: TempDir, log: Stdio) -> Self {
+        let server = DevServer::start_blocking().unwrap();
+        let mut service = Self::spawn(&with_defaults(&server, environment), folder, log);
+        service.server = Some(server);
+        service
+    }
+
+    fn spawn(environment: &[(&str, &str)], folder: TempDir, log: Stdio) -> Self {
         let mut child = program(environment).stdout(Stdio::piped()).stderr(log).spawn().unwrap();
         let output = BufReader::new(child.stdout.take().unwrap());
         let (send, lines) = mpsc::channel();
         // Drains standard output until the process exits.
         std::thread::spawn(move || output.lines().map_while(Result::ok).for_each(|line| drop(send.send(line))));
         let mut text = String::new();
-        // Only development mode prints example calls.
-        let is_production = environment.contains(&("ENVIRONMENT", "production"));
-        while !text.contains(if is_production { "production mode" } else { "--data-urlencode" }) {
+        // The banner has the address, then the binary's mode, then the example calls if they need no token.
+        let last_line = match (environment.contains(&OPEN), std::env::var_os("SECRETS_API")) {
+            (true, _) => "--data-urlencode",
+            (false, None) => "ENVIRONMENT",
+            (false, Some(_)) => "listening on",
+        };
+        while !text.contains(last_line) {
             match lines.recv_timeout(TIMEOUT) {
                 Ok(line) => text = text + &line + "\n",
                 Err(_) => panic!("the service did not start: {}", fs::read_to_string(folder.path("log")).unwrap()),
@@ -135,7 +203,7 @@ impl Service {
         wait("a connection", || TcpStream::connect::<SocketAddr>(address).ok());
         let joined = text.replace("\\\n", "");
         let calls = joined.lines().map(str::trim).filter(|line| line.starts_with("curl ")).map(str::to_owned);
-        Self { address, calls: calls.collect(), banner: text, output: lines.into(), folder, child }
+        Self { address, calls: calls.collect(), banner: text, output: lines.into(), folder, child, server: None }
     }
 
     /// Returns the lines of standard output after the banner. The process must have exited.

@@ -102,7 +102,8 @@ impl Change {
 }
 
 /// Returns `true` if `value` contains a null at any depth.
-fn has_null(value: &Value) -> bool {
+#[must_use]
+pub fn has_null(value: &Value) -> bool {
     match value {
         Value::Array(items) => items.iter().any(has_null),
         Value::Object(map) => map.values().any(has_null),

@@ -18,8 +18,9 @@ const AFTER_FAILURE: &str = "an earlier operation failed; set continueOnError to
 const AFTER_FAILURES: &str = "earlier operations failed and used up the operation timeout";
 
 impl<H: Host, S: Store> SecretsApi<H, S> {
-    /// Executes the operations in order, stopping at the first failure. With `continue_on_error`, it stops only once
-    /// the failures add up to one operation timeout, since each remaining operation could take that long too.
+    /// Executes the operations in order, stopping at the first failure, with the status 424. With `continue_on_error`,
+    /// it stops only once the failures add up to one operation timeout, since each remaining operation could take that
+    /// long too.
     pub(super) async fn bulk(
         &self,
         who: &mut Who<'_>,
@@ -53,7 +54,8 @@ impl<H: Host, S: Store> SecretsApi<H, S> {
             failure = failure.or(result.as_ref().err().cloned());
             results.push(result_of(&name, &uri, &result));
         }
-        let mut response = Response::json(200, &json!({"results": results}));
+        let status = if failure.is_some() && !continue_on_error { 424 } else { 200 };
+        let mut response = Response::json(status, &json!({"results": results}));
         // The host only logs the first failure; the audit log has them all.
         response.failure = failure;
         Ok(response)

@@ -48,6 +48,9 @@ fn operation(route: &Route) -> Value {
         _ => "application/json",
     };
     let content = |kind: &str, schema: &str| json!({kind: {"schema": reference(schema)}});
+    let stopped = matches!(route.action, Action::Guarded(Guarded::Bulk)).then(
+        || json!({"description": "An operation failed, without continueOnError", "content": content(kind, response)}),
+    );
     without_nulls(json!({
         "operationId": route.name,
         "summary": route.summary,
@@ -61,10 +64,11 @@ fn operation(route: &Route) -> Value {
             Action::Open(_) => None,
             Action::Guarded(action) => Some(action.purposes()),
         },
-        "responses": {
+        "responses": without_nulls(json!({
             "200": {"description": "Success", "content": content(kind, response)},
+            "424": stopped,
             "default": {"description": "The request was rejected or failed", "content": content("application/json", "Error")},
-        },
+        })),
     }))
 }
 
@@ -98,7 +102,7 @@ fn schema_names(action: &Action) -> (Option<&'static str>, &'static str) {
 fn security(action: &Guarded) -> Vec<Value> {
     let scopes = action.purposes().into_iter().map(|set| set.into_iter().map(Purpose::scope).collect::<Vec<_>>());
     let tokens = scopes.flat_map(|scopes| [json!({"bearer": scopes}), json!({"dpop": scopes})]);
-    // The empty requirement makes the token optional, as it is when `SECRETS_API_REQUIRE_AUTH` is off.
+    // The empty requirement makes the token optional, as it is when `SECRETS_API_REQUIRE_AUTH` is `false`.
     tokens.chain([json!({})]).collect()
 }
 

@@ -4,14 +4,14 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use super::{Recorded, Sink, SinkFailed};
+use super::{Event, Sink, SinkFailed};
 
 /// A sink and the outcome of its latest event.
 pub(super) struct MonitoredSink {
     sink: Box<dyn Sink>,
     has_failed: AtomicBool,
     /// The latest event that the sink failed to record. `None` while it is being retried.
-    failed_event: Mutex<Option<Arc<Recorded>>>,
+    failed_event: Mutex<Option<Arc<Event>>>,
 }
 
 impl MonitoredSink {
@@ -19,9 +19,9 @@ impl MonitoredSink {
         Self { sink, has_failed: AtomicBool::new(false), failed_event: Mutex::default() }
     }
 
-    pub fn record(&self, recorded: &Arc<Recorded>) -> Result<(), SinkFailed> {
+    pub fn record(&self, recorded: &Arc<Event>) -> Result<(), SinkFailed> {
         // A panicking sink must not fail the operation: the secret has already been read or written.
-        let result = catch_unwind(AssertUnwindSafe(|| self.sink.record(&recorded.event))).unwrap_or(Err(SinkFailed));
+        let result = catch_unwind(AssertUnwindSafe(|| self.sink.record(recorded))).unwrap_or(Err(SinkFailed));
         if result.is_err() {
             // Set both under the lock, so that a failing sink always has an event to retry.
             let mut event = self.failed_event();
@@ -49,7 +49,7 @@ impl MonitoredSink {
         }
     }
 
-    fn failed_event(&self) -> MutexGuard<'_, Option<Arc<Recorded>>> {
+    fn failed_event(&self) -> MutexGuard<'_, Option<Arc<Event>>> {
         self.failed_event.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

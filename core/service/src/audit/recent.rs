@@ -16,25 +16,13 @@ pub const RECENT_EVENTS: usize = 1000;
 /// How often a subscriber looks for events in runtimes where one request can't wake another.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// An event with its sequence number.
-#[derive(Debug, Serialize)]
-#[non_exhaustive]
-pub struct Recorded {
-    /// The same as [`Event::sequence`], which is the one that is serialised.
-    #[serde(skip)]
-    pub sequence: u64,
-    /// The event.
-    #[serde(flatten)]
-    pub event: Event,
-}
-
 /// A page of recent events.
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub struct Page {
     /// The events, newest first.
     #[serde(serialize_with = "items")]
-    pub items: Vec<Arc<Recorded>>,
+    pub items: Vec<Arc<Event>>,
     /// How many events were skipped.
     pub offset: usize,
     /// The maximum page size.
@@ -43,8 +31,8 @@ pub struct Page {
     pub total: usize,
 }
 
-fn items<S: Serializer>(items: &[Arc<Recorded>], serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.collect_seq(items.iter().map(|recorded| &**recorded))
+fn items<S: Serializer>(items: &[Arc<Event>], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_seq(items.iter().map(|event| &**event))
 }
 
 pub(super) struct Recent {
@@ -57,7 +45,7 @@ pub(super) struct Recent {
 #[derive(Default)]
 struct State {
     last: u64,
-    events: VecDeque<Arc<Recorded>>,
+    events: VecDeque<Arc<Event>>,
 }
 
 impl Recent {
@@ -79,17 +67,17 @@ impl Recent {
     /// Returns the sequence number of the last event older than `ts`.
     fn before(&self, ts: &str) -> u64 {
         let state = self.lock();
-        let newer = state.events.iter().rev().take_while(|recorded| recorded.event.ts.as_str() >= ts).count();
+        let newer = state.events.iter().rev().take_while(|event| event.ts.as_str() >= ts).count();
         state.last.saturating_sub(newer as u64)
     }
 
-    pub(super) fn push(&self, mut event: Event) -> Arc<Recorded> {
+    pub(super) fn push(&self, mut event: Event) -> Arc<Event> {
         event.source_id.clone_from(&self.source_id);
         let recorded = {
             let mut state = self.lock();
             state.last += 1;
             event.sequence = state.last;
-            let recorded = Arc::new(Recorded { sequence: state.last, event });
+            let recorded = Arc::new(event);
             if state.events.len() == RECENT_EVENTS {
                 state.events.pop_front();
             }
@@ -104,7 +92,7 @@ impl Recent {
     pub(super) fn page(&self, filter: Option<&str>, offset: usize, limit: usize) -> Page {
         // Filter a copy, since holding the lock blocks every request that records an event.
         let mut events: Vec<_> = self.lock().events.iter().rev().cloned().collect();
-        events.retain(|recorded| filter.is_none_or(|text| recorded.event.mentions(text)));
+        events.retain(|event| filter.is_none_or(|text| event.mentions(text)));
         let total = events.len();
         Page { items: events.into_iter().skip(offset).take(limit).collect(), offset, limit, total }
     }
@@ -114,7 +102,7 @@ impl Recent {
     }
 
     /// Returns the first event after `sequence` that is still in the buffer.
-    fn after(&self, sequence: u64) -> Option<Arc<Recorded>> {
+    fn after(&self, sequence: u64) -> Option<Arc<Event>> {
         let state = self.lock();
         let oldest = state.events.front()?.sequence;
         let index = sequence.saturating_add(1).saturating_sub(oldest);
@@ -216,10 +204,10 @@ impl Subscription {
 
     /// Returns the next event, if any, without waiting.
     pub fn try_next(&mut self) -> Option<Delivery> {
-        let recorded = self.recent.after(self.seen.max(self.oldest))?;
-        let missed = recorded.sequence.saturating_sub(self.seen).saturating_sub(1);
-        self.seen = recorded.sequence;
-        Some(Delivery { missed, id: self.recent.id(recorded.sequence), recorded })
+        let event = self.recent.after(self.seen.max(self.oldest))?;
+        let missed = event.sequence.saturating_sub(self.seen).saturating_sub(1);
+        self.seen = event.sequence;
+        Some(Delivery { missed, id: self.recent.id(event.sequence), event })
     }
 }
 
@@ -232,7 +220,7 @@ pub struct Delivery {
     /// The event ID, which a later subscription can resume from.
     pub id: String,
     /// The event and its sequence number.
-    pub recorded: Arc<Recorded>,
+    pub event: Arc<Event>,
 }
 
 impl Delivery {
@@ -240,7 +228,7 @@ impl Delivery {
     /// `EVENTS_MISSED` event with `{"missed": n}` precedes it.
     #[must_use]
     pub fn to_server_sent_event(&self) -> String {
-        let event = &self.recorded.event;
+        let event = &*self.event;
         let mut text = String::new();
         if self.missed > 0 {
             text = format!("event: EVENTS_MISSED\ndata: {{\"missed\":{}}}\n\n", self.missed);

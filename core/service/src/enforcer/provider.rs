@@ -78,7 +78,8 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         wall: Duration,
         deleted: &mut Option<u64>,
     ) -> Result<Outcome> {
-        let behalf = OnBehalfOf { caller: &permit.caller, wall, shares_cache: permit.access.shares_cache };
+        let Access { shares_cache, is_verbatim, .. } = permit.access;
+        let behalf = OnBehalfOf { caller: &permit.caller, wall, shares_cache, is_verbatim };
         let resource = &permit.access.resource;
         let work = pin!(self.perform_at(resource, operation, &behalf, deleted));
         let done = self.unless_unreachable(&permit.access, work).await;
@@ -114,6 +115,11 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         }
         match self.strategy(resource, behalf.caller) {
             Some(provider) => {
+                if let (Some(client), Some(value)) = (self.clients.values().next(), operation.first_value())
+                    && !behalf.is_verbatim
+                {
+                    client.reject_printed_secret(&resource.as_str(), value)?;
+                }
                 let late = match operation.purpose() {
                     Purpose::Execute | Purpose::ReadMetadata => CoreCode::DeadlineExceeded,
                     _ => CoreCode::Indeterminate,

@@ -84,7 +84,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
     /// Fetches the attributes after the PDP has permitted `access` based on `before`.
     async fn attributes_again(&self, caller: &Caller, access: &Access, before: &Attributes) -> Result<Attributes> {
         let lookup = if access.may_create && before.is_new {
-            Lookup::Claim(OnBehalfOf { caller, wall: self.host.now().wall, shares_cache: false })
+            Lookup::Claim(OnBehalfOf { caller, wall: self.host.now().wall, shares_cache: false, is_verbatim: false })
         } else if access.purpose.changes_state() {
             Lookup::Leader
         } else {
@@ -95,11 +95,13 @@ impl<H: Host, S: Store> Enforcer<H, S> {
     }
 
     /// Returns `true` if `operation` would create a missing KVv2 secret.
-    pub(super) fn may_create(&self, resource: &Resource, operation: &Operation) -> bool {
+    pub(super) fn may_create(&self, resource: &Resource, operation: &Operation, is_verbatim: bool) -> bool {
         let (Resource::Secret(uri), Some(value)) = (resource, operation.first_value()) else {
             return false;
         };
-        self.client_of(resource).is_some_and(|client| kv2::valid_value(client, uri.uri(), value.clone()).is_ok())
+        let Some(client) = self.client_of(resource) else { return false };
+        let value = kv2::valid_value(client, uri.uri(), value.clone());
+        value.is_ok_and(|value| is_verbatim || client.reject_printed_secret(uri.uri(), &value).is_ok())
     }
 
     pub(super) fn question<'a>(

@@ -34,8 +34,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         to: Resource,
         moves: bool,
     ) -> Result<TransferPermits> {
-        let caller = who.identify(&self.bearer, &self.host).await;
-        if caller.is_ok_and(|caller| policy::check_audience(&self.settings, &caller).is_ok()) {
+        if who.identify(&self.bearer, &self.host).await.is_ok() && who.check_audience(&self.settings).is_ok() {
             // Check all scopes first, to avoid querying the PDP about a transfer that can't complete.
             let delete = moves.then_some((Purpose::Delete, &from));
             for (purpose, resource) in [(Purpose::Read, &from)].into_iter().chain(delete).chain([(Purpose::Write, &to)])
@@ -117,7 +116,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         }
         self.verify_mount(from, source).await?;
         self.verify_mount(to, destination).await?;
-        let behalf = OnBehalfOf { caller: &write.caller, wall, shares_cache: false };
+        let behalf = OnBehalfOf { caller: &write.caller, wall, shares_cache: false, is_verbatim: false };
         let expects_new = write.decided_on.as_ref().is_some_and(|attributes| attributes.is_new);
         kv2::copy(from, source, destination, Transfer { overwrite, moves, expects_new, behalf }).await
     }

@@ -1,10 +1,12 @@
 //! Copies and moves secrets. A move preserves the owner.
 
 use baokit_core::uri::SecretUri;
-use baokit_core::{Client, Code as CoreCode, Copied, CopyOptions, Error as CoreError, Host, ReadOptions};
+use baokit_core::{
+    Cause, Client, Code as CoreCode, Copied, CopyOptions, Error as CoreError, Host, Metadata, ReadOptions,
+};
 
 use super::owner::{
-    IGNORED_STAMP_ERRORS, add_stamp, attributes_of, find_metadata, has_versions, stamp, stamp_of, stamp_unguarded,
+    add_stamp, attributes_of, find_metadata, has_other_owner, has_versions, stamp, stamp_of, stamp_unguarded,
 };
 use super::{OnBehalfOf, require_whole_secret};
 use crate::error::{Code, Error, Result};
@@ -45,7 +47,7 @@ pub(crate) async fn copy<H: Host>(
         Err(error) if error.code() == CoreCode::CasConflict && transfer.expects_new => {
             return Err(error.because("another request has just created the destination").into());
         }
-        Err(error) if IGNORED_STAMP_ERRORS.contains(&error.code()) => false,
+        Err(error) if matches!(error.code(), CoreCode::PermissionDenied | CoreCode::NotSupported) => false,
         is_stamped => is_stamped?,
     };
     let copied = client.copy_with(from.as_str(), to.as_str(), options).await?;
@@ -81,14 +83,33 @@ async fn stamp_first<H: Host>(
         Err(error) if error.code() == CoreCode::PermissionDenied => None,
         source => source?,
     };
-    match source {
+    let stamp_to_store = match (transfer.moves, &source) {
+        (true, source) => source.as_ref().map(|source| source.custom_metadata().clone()).unwrap_or_default(),
+        (false, _) => stamp_of(&transfer.behalf),
+    };
+    // Another transfer has stamped the destination. If this one wrote the value first, it would belong to that owner.
+    let check_owner = |stored: Option<&Metadata>| {
+        if transfer.overwrite || !has_other_owner(stored, &stamp_to_store) {
+            return Ok(());
+        }
+        let error = CoreError::new(CoreCode::CasConflict).about(to.to_string());
+        Err(error.because("the destination has another owner").caused_by(Cause::DestinationExists))
+    };
+    check_owner(stored.as_ref())?;
+    let stamped = match source {
         // Vault doesn't version metadata and ignores its `cas`, so the stamp could replace a concurrent one.
         Some(source) if source.versions().metadata_version().is_none() => return Ok(false),
-        Some(source) if transfer.moves => add_stamp(client, to, stored.as_ref(), source.custom_metadata()).await?,
         None if transfer.moves => return Ok(false),
-        _ => stamp(client, to, stored.as_ref(), &transfer.behalf).await?,
+        Some(_) if transfer.moves => add_stamp(client, to, stored.as_ref(), &stamp_to_store).await,
+        _ => stamp(client, to, stored.as_ref(), &transfer.behalf).await,
+    };
+    match stamped {
+        Err(error) if error.code() == CoreCode::CasConflict && !transfer.expects_new => {
+            check_owner(find_metadata(client, to, at_leader).await?.as_ref())?;
+            Ok(false)
+        }
+        stamped => stamped.map(|()| true),
     }
-    Ok(true)
 }
 
 /// Completes a move after the copy: stamps a new destination if that is still due, then deletes the source.

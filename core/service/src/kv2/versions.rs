@@ -33,7 +33,10 @@ pub(super) async fn change<H: Host>(
         _ => require_whole_secret(uri)?,
     }
     let Prediction::Changes { newest } = predict(client, uri, operation, wall).await? else {
-        return Ok(Outcome::Unchanged);
+        // An earlier request may have destroyed the secret, and failed before its stage.
+        let destroyed_stage = matches!(operation, Operation::DestroyAll)
+            && client.kv2_destroy_orphaned_stage(uri.mount_wire(), uri.path_wire()).await?;
+        return Ok(if destroyed_stage { Outcome::Done } else { Outcome::Unchanged });
     };
     if deletes_newest(uri, operation) {
         // OpenBao doesn't report the version. Deleting it by number would need another capability in the token's policy.
@@ -52,7 +55,7 @@ async fn send<H: Host>(client: &Client<H>, uri: &SecretUri, operation: &Operatio
         Operation::Delete => client.delete(text).await,
         Operation::Undelete(versions) => client.undelete(text, versions).await,
         Operation::Destroy(versions) => client.destroy(text, versions).await,
-        Operation::DestroyAll => client.kv2_delete_key(uri.mount_wire(), uri.path_wire()).await,
+        Operation::DestroyAll => client.kv2_destroy_secret(uri.mount_wire(), uri.path_wire()).await,
         _ => return Err(Error::new(Code::OperationNotSupported)),
     })
 }

@@ -146,16 +146,13 @@ impl Basis {
 /// |---|---|---|
 /// | the remaining uses, or a denial | derived from [`Binding::key`] | services with the same PDP, default limits and namespace |
 /// | the sender binding: a grant with 0 uses | [`Binding::key`] | all services |
-///
-/// Versions up to 0.6 store the whole decision under [`Binding::key`]. So they share sender bindings with later
-/// versions in both directions, but no decisions.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct Grants {
     ttl: Duration,
     max_uses: u32,
     negative_ttl: Duration,
-    /// The hash of the settings that a stored decision depends on.
-    source: Key,
+    /// The start of every decision's key: the hash of the settings that a stored decision depends on.
+    prefix: KeyHasher,
 }
 
 impl Grants {
@@ -168,7 +165,9 @@ impl Grants {
         let negative_ttl = settings.negative_ttl;
         let pdp = settings.pdp.as_ref().map(|pdp| pdp_identity(pdp).to_hex());
         let limits = format!("{} {max_uses} {}", ttl.as_millis(), negative_ttl.as_millis());
-        Self { ttl, max_uses, negative_ttl, source: Key::of("source", &[pdp.as_deref(), Some(&limits)]) }
+        let mut prefix = KeyHasher::new("decision");
+        prefix.push(Some(&Key::of("source", &[pdp.as_deref(), Some(&limits)]).to_hex()));
+        Self { ttl, max_uses, negative_ttl, prefix }
     }
 
     /// Consumes one use of a stored grant, or returns a stored denial. `None` means that the PDP must be queried.
@@ -176,7 +175,24 @@ impl Grants {
     /// # Errors
     /// [`Code::SenderKeyMismatch`]; [`Code::StoreUnreachable`].
     pub async fn find<S: Store>(&self, store: &S, binding: &Binding, now: Now) -> Result<Option<Verdict>> {
-        self.finder().find(store, binding, now).await
+        if binding.expires.is_some_and(|end| end <= now.wall) {
+            return Ok(None);
+        }
+        let sender = binding.sender.as_ref();
+        Ok(match store.take_use(&self.decision_key(binding), sender, now).await? {
+            Taken::Nothing => match store.take_use(&binding.key, sender, now).await? {
+                Taken::OtherSender => return Err(mismatch()),
+                // All services share this key, so a decision that is stored under it may be another PDP's.
+                Taken::Nothing | Taken::Use(_) | Taken::Denied(_) => None,
+            },
+            Taken::Use(Remembered { decision_id, policy_version, .. }) => {
+                Some(Verdict::Granted(Basis { decision_id, policy_version, is_remembered: true }))
+            }
+            Taken::Denied(Remembered { decision_id, policy_version, .. }) => {
+                Some(Verdict::Denied(Basis { decision_id, policy_version, is_remembered: true }))
+            }
+            Taken::OtherSender => return Err(mismatch()),
+        })
     }
 
     /// Stores a PDP decision and applies it to this request.
@@ -214,43 +230,7 @@ impl Grants {
                 return Ok(is_bound);
             }
         }
-        store.put(&self.finder().decision_key(binding), new, now).await
-    }
-
-    /// Hashes the part of a decision's key that is the same for every request.
-    pub(crate) fn finder(&self) -> GrantFinder {
-        let mut prefix = KeyHasher::new("decision");
-        prefix.push(Some(&self.source.to_hex()));
-        GrantFinder { prefix }
-    }
-}
-
-/// Looks up stored decisions. It is separate from [`Grants`], which is `Copy` and so can't hold a hasher.
-pub(crate) struct GrantFinder {
-    prefix: KeyHasher,
-}
-
-impl GrantFinder {
-    /// See [`Grants::find`].
-    pub(crate) async fn find<S: Store>(&self, store: &S, binding: &Binding, now: Now) -> Result<Option<Verdict>> {
-        if binding.expires.is_some_and(|end| end <= now.wall) {
-            return Ok(None);
-        }
-        let sender = binding.sender.as_ref();
-        Ok(match store.take_use(&self.decision_key(binding), sender, now).await? {
-            Taken::Nothing => match store.take_use(&binding.key, sender, now).await? {
-                Taken::OtherSender => return Err(mismatch()),
-                // A decision under this key was stored by an earlier version, and may be another PDP's.
-                Taken::Nothing | Taken::Use(_) | Taken::Denied(_) => None,
-            },
-            Taken::Use(Remembered { decision_id, policy_version, .. }) => {
-                Some(Verdict::Granted(Basis { decision_id, policy_version, is_remembered: true }))
-            }
-            Taken::Denied(Remembered { decision_id, policy_version, .. }) => {
-                Some(Verdict::Denied(Basis { decision_id, policy_version, is_remembered: true }))
-            }
-            Taken::OtherSender => return Err(mismatch()),
-        })
+        store.put(&self.decision_key(binding), new, now).await
     }
 
     fn decision_key(&self, binding: &Binding) -> Key {

@@ -68,7 +68,7 @@ impl fmt::Debug for Key {
 }
 
 /// Computes a [`Key`] part by part. Clone it to hash the common start of many keys only once.
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub(super) struct KeyHasher(Sha256);
 
 impl KeyHasher {

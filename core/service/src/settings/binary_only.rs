@@ -30,7 +30,7 @@ fn alternative(name: &str, language: Language) -> Option<&'static str> {
 
     Some(match (name, language) {
         ("AUDIT_FILE", Rust) => "pass a sink to EnforcerBuilder::sink",
-        ("AUDIT_FILE", Python) => "add a FileHandler to the logger baokit.audit, and set the logger's level to INFO",
+        ("AUDIT_FILE", Python) => "add a FileHandler to the logger baokit.audit",
         ("AUDIT_FILE", JavaScript) => "events go to console.log, or to the function in new SecretsApi({ audit })",
         ("CACHE_STALE_IF_ERROR", Rust) => "give the client a cache with CacheConfig::stale_if_error",
         ("CACHE_STALE_IF_ERROR", Python) => {

@@ -35,14 +35,6 @@ impl Endpoint {
         Self::read(text, false)
     }
 
-    /// Parses a document URL, which may have a query, as some issuers' JWKS URLs do.
-    ///
-    /// # Errors
-    /// See [`Endpoint::parse`].
-    pub fn parse_document(text: &str) -> Result<Self> {
-        Self::read_document(text, false)
-    }
-
     /// Like [`Endpoint::parse`], but accepts non-loopback HTTP if `allow_http` is set.
     pub(crate) fn read(text: &str, allow_http: bool) -> Result<Self> {
         let invalid = |reason| Error::new(Code::InvalidSetting).because(reason);
@@ -64,6 +56,7 @@ impl Endpoint {
         Ok(Self { origin, path: path.to_owned(), query: None })
     }
 
+    /// Like [`Endpoint::read`], but accepts a query, as some issuers' JWKS URLs have.
     pub(crate) fn read_document(text: &str, allow_http: bool) -> Result<Self> {
         let Some((address, query)) = text.split_once('?') else { return Self::read(text, allow_http) };
         // The characters that a query may have unescaped (RFC 3986, section 3.4).

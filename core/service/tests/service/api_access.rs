@@ -124,7 +124,7 @@ impl Endpoint {
         let about = format!("{} {}: {}", self.method, self.path, response.body);
         if self.path.ends_with("/bulk") && status != 401 {
             let result = &response.body["results"][0];
-            assert_eq!(response.status, 200, "{about}");
+            assert_eq!(response.status, 424, "{about}");
             assert_eq!(
                 (result["status"].as_u64(), result["code"].as_str()),
                 (Some(status.into()), Some(code)),

@@ -306,7 +306,8 @@ fn first_write_preserves_existing_metadata() {
         [
             TestRequest::write(uri, json!({"x": 1})),
             rotate(uri, json!({"x": 1})),
-            transfer("/api/secrets/copy", APP, uri, false),
+            // Without `overwrite`, a copy refuses a destination that has another owner.
+            transfer("/api/secrets/copy", APP, uri, true),
         ]
     };
     service.put("app", json!({"x": 1}));

@@ -165,7 +165,7 @@ fn updating_key_of_large_secret_requires_patch_capability() {
             let refused = service.send(&TestRequest::post(path, json!({"uri": uri, "value": value})));
             assert_eq!(refused.error(), (413, "VALUE_TOO_LARGE"), "{path}");
             let operation = json!({"op": op, "uri": uri, "value": value});
-            let bulk = service.send(&TestRequest::post("/api/secrets/bulk", json!({"operations": [operation]}))).ok();
+            let bulk = service.send(&TestRequest::post("/api/secrets/bulk", json!({"operations": [operation]}))).body;
             assert_eq!(bulk["results"][0]["status"], 413);
             for message in [&refused.body["message"], &bulk["results"][0]["message"]] {
                 assert!(message.as_str().unwrap().contains(reason), "{path}: {message}");

@@ -224,12 +224,12 @@ fn subscribers_receive_events_in_order_and_next_is_cancel_safe() {
     audit.record(permit(&audit));
     let (mut first, mut second) = (audit.subscribe(None), audit.subscribe(Some("elsewhere-0")));
     // Only the resuming subscriber receives the earlier event.
-    assert_eq!(second.try_next().unwrap().recorded.sequence, 1);
+    assert_eq!(second.try_next().unwrap().event.sequence, 1);
     assert!(first.next().now_or_never().is_none() && second.next().now_or_never().is_none());
     audit.record(permit(&audit));
     for subscription in [&mut first, &mut second] {
         let delivery = subscription.next().now_or_never().unwrap();
-        assert_eq!((delivery.recorded.sequence, delivery.missed), (2, 0));
+        assert_eq!((delivery.event.sequence, delivery.missed), (2, 0));
     }
 }
 
@@ -241,13 +241,13 @@ fn slow_subscriber_loses_oldest_events_and_gets_missed_count() {
         audit.record(permit(&audit));
     }
     let delivery = slow.try_next().unwrap();
-    assert_eq!((delivery.missed, delivery.recorded.sequence), (12, 13));
+    assert_eq!((delivery.missed, delivery.event.sequence), (12, 13));
     let text = delivery.to_server_sent_event();
     let start =
         format!("event: EVENTS_MISSED\ndata: {{\"missed\":12}}\n\nid: {}\nevent: SECRET_PERMIT\ndata: {{", delivery.id);
     assert!(text.starts_with(&start), "{text}");
     let delivery = slow.try_next().unwrap();
-    assert_eq!((delivery.missed, delivery.recorded.sequence), (0, 14));
+    assert_eq!((delivery.missed, delivery.event.sequence), (0, 14));
     let text = delivery.to_server_sent_event();
     assert!(text.starts_with("id: ") && text.ends_with("}\n\n") && text.lines().count() == 4, "{text}");
 }
@@ -262,16 +262,16 @@ fn subscriber_resumes_from_last_event_id() {
     // An ID from another process replays all of this process's events.
     let deliveries: Vec<_> = std::iter::from_fn(|| first.try_next()).collect();
     assert_eq!(
-        deliveries.iter().map(|one| (one.recorded.sequence, one.missed)).collect::<Vec<_>>(),
+        deliveries.iter().map(|one| (one.event.sequence, one.missed)).collect::<Vec<_>>(),
         [(1, 0), (2, 0), (3, 0), (4, 0), (5, 0)]
     );
-    assert_eq!(audit.subscribe(Some(&deliveries[2].id)).try_next().unwrap().recorded.sequence, 4);
+    assert_eq!(audit.subscribe(Some(&deliveries[2].id)).try_next().unwrap().event.sequence, 4);
     assert!(audit.subscribe(Some(&deliveries[4].id)).try_next().is_none());
     // The stream sends its current ID first, so that a client that reconnects before the first event misses nothing.
     let text = audit.subscribe(None).to_server_sent_event();
     let id = text.strip_prefix("id: ").and_then(|text| text.strip_suffix("\n\n")).unwrap();
     audit.record(permit(&audit));
-    assert_eq!(audit.subscribe(Some(id)).try_next().unwrap().recorded.sequence, 6);
+    assert_eq!(audit.subscribe(Some(id)).try_next().unwrap().event.sequence, 6);
 }
 
 #[test]
@@ -283,7 +283,7 @@ fn concurrent_events_get_consecutive_sequence_numbers() {
             scope.spawn(|| (0..100).for_each(|_| audit.record(permit(&audit))));
         }
     });
-    let sequences: Vec<_> = std::iter::from_fn(|| subscription.try_next()).map(|one| one.recorded.sequence).collect();
+    let sequences: Vec<_> = std::iter::from_fn(|| subscription.try_next()).map(|one| one.event.sequence).collect();
     assert_eq!(sequences, (1..=400).collect::<Vec<u64>>());
 }
 

@@ -10,6 +10,7 @@ use baokit_service::bearer::Bearer;
 use base64ct::{Base64UrlUnpadded, Encoding};
 use keys::{Key, encode, with, without};
 use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
 use world::{START, World, claims, rejection, service, settings};
 
 /// Returns a mock issuer with an RSA, a P-256 and an Ed25519 key.
@@ -143,6 +144,8 @@ fn malleated_signature_yields_same_token_hash() {
     assert_ne!(token, other);
     let hash = |token: &str| world.bearer(&bearer, token).unwrap().caller.token_hash.unwrap();
     assert_eq!(hash(&token), hash(&other));
+    // The store's paths in `tokens/` are derived from this hash, so it must not change.
+    assert_eq!(hash(&token)[..], Sha256::digest(input)[..]);
 }
 
 #[test]

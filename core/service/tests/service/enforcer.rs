@@ -191,7 +191,7 @@ fn audit_event_has_tenant_id_of_client() {
     let service = Service::open();
     let enforcer = support::enforcer(&service.world, support::client().tenant_id("acme"), OPEN);
     let _ = service.world.run(enforcer.get_credentials(APP, &Caller::anonymous()));
-    assert_eq!(enforcer.audit().recent(None, 0, 1).items[0].event.tenant_id, "acme");
+    assert_eq!(enforcer.audit().recent(None, 0, 1).items[0].tenant_id, "acme");
 }
 
 #[test]

@@ -319,8 +319,9 @@ fn transfer_succeeds_without_access_to_metadata() {
 fn concurrent_transfers_never_give_one_callers_value_to_the_other() {
     for name in ["copy", "move"] {
         // The second request starts at each step of the first.
-        for delay in 0..30 {
-            let service = with_owner_policy();
+        for (delay, has_pdp) in (0..30).flat_map(|delay| [(delay, true), (delay, false)]) {
+            let service =
+                if has_pdp { with_owner_policy() } else { Service::new(&[("ENABLE_AUTHORIZATION", "false")]) };
             let request = |caller: &str| {
                 service.put(caller, json!({"by": caller}));
                 set_custom(&service, caller, json!({"owner": caller}));
@@ -335,6 +336,32 @@ fn concurrent_transfers_never_give_one_callers_value_to_the_other() {
             }));
             assert_eq!(statuses.iter().filter(|status| **status == 200).count(), 1, "{name} after {delay} ms");
             assert_eq!(stored(service)["by"], custom(service, "app")["owner"], "{name} after {delay} ms");
+        }
+    }
+}
+
+#[test]
+fn transfer_without_overwrite_refuses_an_empty_destination_with_another_owner() {
+    for (name, own) in [("copy", "alice"), ("move", "ada")] {
+        let others = [json!({"owner": "bob"}), json!({"owner": own, "owner_issuer": OTHER_ISSUER})];
+        for (stamp, status) in others.map(|stamp| (stamp, 409)).into_iter().chain([(json!({"owner": own}), 200)]) {
+            // The other transfer stamps before this one reads the destination, or between that and its own stamp.
+            for trigger in ["/v1/sys/internal/ui/mounts/secret", "/v1/secret/data/app"] {
+                let service = Service::new(&[("ENABLE_AUTHORIZATION", "false")]);
+                service.put("app", json!({"by": "ada"}));
+                set_custom(&service, "app", json!({"owner": "ada"}));
+                let mut pending = Some(json!({"custom_metadata": stamp}));
+                service.state.borrow_mut().before_request = Box::new(move |bao, seen| {
+                    if let Some(body) = pending.take_if(|_| seen.target.starts_with(trigger)) {
+                        as_root(bao, START, "POST", "secret/metadata/other", &body);
+                    }
+                });
+                let request =
+                    TestRequest::post(&format!("/api/secrets/{name}"), json!({"fromUri": APP, "toUri": OTHER}));
+                assert_eq!(service.alice(&request).status, status, "{name}, {stamp}, {trigger}");
+                assert_eq!(service.bao("GET", "secret/data/other", &Value::Null).0 == 200, status == 200);
+                assert_eq!(custom(&service, "other")["owner"], stamp["owner"]);
+            }
         }
     }
 }

@@ -2,6 +2,7 @@
 //! window boundaries at midnight, the required policy, and cleanup.
 
 mod combined;
+mod formats;
 mod services;
 
 use crate::support::{as_root, scenario};

@@ -414,7 +414,7 @@ fn unsupported_operations_fail_without_sending_requests() {
         expect(client.kv2_write("secret", "app", &data, None).await.err().map(|error| error.code()));
         expect(client.kv2_patch("secret", "app", &data, None).await.err().map(|error| error.code()));
         expect(client.kv2_scan("secret", "").await.err().map(|error| error.code()));
-        expect(client.kv2_delete_key("secret", "app").await.err().map(|error| error.code()));
+        expect(client.kv2_destroy_secret("secret", "app").await.err().map(|error| error.code()));
         expect(client.lookup_self().await.err().map(|error| error.code()));
         expect(client.sys().seal_status().await.err().map(|error| error.code()));
         expect(client.request("GET", "sys/mounts", None).await.err().map(|error| error.code()));
@@ -478,7 +478,7 @@ fn cas_is_never_dropped_unnoticed() {
         assert_eq!(host.sent(), ["POST /api/secrets"]);
         error
     };
-    assert!(write(Some(Fault::Refused(400, "INVALID_REQUEST"))).advice().contains("too old for cas"));
+    assert_eq!(write(Some(Fault::Refused(400, "INVALID_REQUEST"))).code(), Code::RequestRejected);
     assert_eq!(write(Some(Fault::Lost)).code(), Code::Indeterminate);
     assert_eq!(write(None).code(), Code::CasConflict);
     let without_cas = json!({"uri": TOKEN, "value": "one"});
@@ -486,19 +486,23 @@ fn cas_is_never_dropped_unnoticed() {
 }
 
 #[test]
-fn client_warns_of_redacted_text_and_service_of_an_unlikely_rotation() {
+fn client_refuses_redacted_text_and_service_warns_of_an_unlikely_rotation() {
     let host = ApiHost::new(&[]);
     let client = host.alice();
     let url = "openbao+kv2://secret/app#url";
-    host.run(client.write(TOKEN, "app:[redacted]@db")).unwrap();
-    host.run(client.patch(url, "app:[redacted]@db")).unwrap();
+    let printed = "app:[redacted]@db";
+    let results = [
+        host.run(client.write(TOKEN, printed)),
+        host.run(client.patch(url, printed)),
+        host.run(client.rotate(TOKEN, printed)),
+    ];
+    for result in results {
+        assert_eq!(result.unwrap_err().code(), Code::InvalidValue);
+    }
+    host.run(client.write(TOKEN, "stored")).unwrap();
     host.run(client.rotate(TOKEN, json!(40))).unwrap();
 
     // The service's own warnings name no secret.
     let notices = host.service.world.notices();
-    let expected =
-        [("REDACTED_TEXT_WRITTEN", TOKEN), ("REDACTED_TEXT_WRITTEN", url), ("ROTATED_TO_UNLIKELY_VALUE", "a secret")];
-    for (code, uri) in expected {
-        assert!(notices.iter().any(|notice| notice.starts_with(&format!("{code}: {uri}:"))), "{notices:?}");
-    }
+    assert!(notices.iter().any(|notice| notice.starts_with("ROTATED_TO_UNLIKELY_VALUE: a secret:")), "{notices:?}");
 }

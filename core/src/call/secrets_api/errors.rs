@@ -92,7 +92,7 @@ fn code_from_status(spec: &RequestSpec, status: u16) -> Code {
     match status {
         401 => Code::AuthenticationFailed,
         403 => Code::PermissionDenied,
-        // An older service doesn't have the endpoint.
+        // The service lacks the endpoint, as CRUDService's own API does for some operations.
         404 | 405 | 501 => Code::NotSupported,
         413 => Code::ValueTooLarge,
         429 => Code::RateLimited,

@@ -87,7 +87,7 @@ impl Credential {
     ///
     /// # Errors
     /// Never fails in practice.
-    #[cfg_attr(not(semver_checks), doc(hidden))]
+    #[doc(hidden)]
     pub fn host_login() -> Result<Self> {
         Self::from_loader("login", Method::Request, Loader::Host(LOGIN_FUNCTION_NAME))
     }

@@ -11,7 +11,7 @@ use super::manage::OWNER_KEY;
 use super::read::extract_fragment;
 use super::secrets_api::SecretsApiBackend;
 use super::write::WriteKind;
-use super::{Change, Client, Copied, CopyOptions, ReadOptions};
+use super::{Change, Client, Copied, CopyOptions, ReadOptions, WriteOptions};
 use crate::call::kv2::{SecretLocation, VersionChange};
 use crate::call::metadata::{Metadata, MetadataChange, UpdateMode};
 use crate::error::Result;
@@ -87,7 +87,13 @@ impl<H: Host> DirectBackend<'_, H> {
         }
     }
 
-    pub async fn change(&self, purpose: WriteKind, uri: &SecretUri, value: SecretValue) -> Result<Change> {
+    pub async fn change(
+        &self,
+        purpose: WriteKind,
+        uri: &SecretUri,
+        value: SecretValue,
+        is_verbatim: bool,
+    ) -> Result<Change> {
         // Writes wait for this client's earlier changes of the secret. Rotations don't: if two run concurrently, one of
         // them must fail with a conflict.
         let queued = match purpose {
@@ -96,16 +102,22 @@ impl<H: Host> DirectBackend<'_, H> {
             }
             WriteKind::Rotate | WriteKind::RotateExisting => self.0.begin_unqueued(),
         };
-        let change = queued.operation.replace_newest(uri, purpose, |_| Ok(&value)).await?;
+        let checked = |old: Option<&Secret>| {
+            if !is_verbatim {
+                self.0.reject_added_mask(uri, uri.fragment().as_deref(), old, &value)?;
+            }
+            Ok(&value)
+        };
+        let change = queued.operation.replace_newest(uri, purpose, checked).await?;
         if purpose.is_rotation() {
             self.0.warn_if_created(uri, change.created, change.old_version);
         }
         Ok(change)
     }
 
-    pub async fn patch(&self, uri: &SecretUri, changes: SecretValue, cas: Option<u64>) -> Result<Change> {
+    pub async fn patch(&self, uri: &SecretUri, changes: SecretValue, options: WriteOptions) -> Result<Change> {
         let at = SecretLocation::from_uri(uri);
-        self.0.begin_queued(at).await?.operation.patch(at, &nest_under_fragment(uri, changes), cas, uri).await
+        self.0.begin_queued(at).await?.operation.patch(at, &nest_under_fragment(uri, changes), options, uri).await
     }
 
     pub async fn delete(&self, uri: &SecretUri) -> Result<()> {

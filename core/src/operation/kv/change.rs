@@ -34,8 +34,6 @@ pub struct Change {
     /// The new version.
     pub new_version: u64,
     /// What the change created, if there was no value to replace. Never set for a patch.
-    ///
-    /// Check this after a rotation: if the key was misspelt, the old value is still in use.
     pub created: Option<Created>,
 }
 
@@ -46,8 +44,8 @@ pub struct Change {
 /// # run(async {
 /// # let client = server();
 /// # client.write("openbao+kv2://secret/app#password", "one").await?;
-/// let change = client.rotate("openbao+kv2://secret/app#pasword", "two").await?;
-/// assert_eq!(change.created.map(|created| created.as_str()), Some("key")); // "one" is still in use
+/// let change = client.write("openbao+kv2://secret/app#user", "ada").await?;
+/// assert_eq!(change.created.map(|created| created.as_str()), Some("key"));
 /// # Ok(())
 /// # });
 /// ```
@@ -116,7 +114,12 @@ impl<H: Host> Client<H> {
 /// Checks that the secret and key that `uri` names exist in `held`, the newest version, and returns `held`. If the key
 /// is missing, the error suggests a similar key.
 pub(super) fn require_existing(uri: &SecretUri, held: VersionState) -> Result<VersionState> {
-    let secret = require_data(held, SecretLocation::from_uri(uri), uri, None)?;
+    let secret = require_data(held, SecretLocation::from_uri(uri), uri, None).map_err(|error| match error.code() {
+        Code::SecretNotFound if error.known_cause().is_none() => {
+            error.with_advice("check the path; to create the secret, use write")
+        }
+        _ => error,
+    })?;
     let Some(fragment) = uri.fragment() else { return Ok(VersionState::Data(secret)) };
     // The stored data may be null, which is treated as having no keys.
     let data = secret.value.expose().as_object();
@@ -127,7 +130,8 @@ pub(super) fn require_existing(uri: &SecretUri, held: VersionState) -> Result<Ve
     if let Some(nearest) = spelling::closest_key(&fragment, data.into_iter().flat_map(Map::keys)) {
         reason.push_str(&format!("; the nearest is \"{}\"", excerpt(nearest)));
     }
-    Err(Error::new(Code::FragmentNotFound).about(uri.to_string()).because(reason))
+    let error = Error::new(Code::FragmentNotFound).about(uri.to_string()).because(reason);
+    Err(error.with_advice("correct the key's name; to add a key, use write"))
 }
 
 /// Returns `{fragment: value}` if the URI names a key, and otherwise the value itself.

@@ -5,9 +5,8 @@
 use super::cas::CasState;
 use super::list::{Pages, Scan};
 use super::read::{Read, ReadResult, require_data};
-use super::review::Review;
 use super::secrets::require_object;
-use super::{Change, Client, ReadOptions};
+use super::{Change, Client, ReadOptions, WriteOptions};
 use crate::call::kv2::config::{self, Kv2Config};
 use crate::call::kv2::list::{Entry, Folder};
 use crate::call::kv2::{self, ReadResponse, SecretLocation, VersionChange, Versions, Written};
@@ -22,7 +21,7 @@ use crate::uri::path::{Mount, SecretPath};
 /// Operations by mount and path, for the language bindings. In Rust, use `Kv2` of the `baokit` crate, which documents
 /// their errors and has examples.
 // Applications call these through the `Kv2` type of their language.
-#[cfg_attr(not(semver_checks), doc(hidden))]
+#[doc(hidden)]
 impl<H: Host> Client<H> {
     /// Reads the given version of a secret, or the newest one. Endpoint: `GET mount/data/path`.
     pub async fn kv2_read(
@@ -45,15 +44,25 @@ impl<H: Host> Client<H> {
     ///
     /// `cas` is the current version, or 0 for a secret that was never written.
     pub async fn kv2_write(&self, mount: &str, path: &str, data: &SecretValue, cas: Option<u64>) -> Result<Written> {
+        self.write_kv2(mount, path, data, WriteOptions::new().cas(cas)).await
+    }
+
+    /// Like [`Self::kv2_write`], for the service's own documents, which may quote any text.
+    pub async fn kv2_write_document(&self, mount: &str, path: &str, data: &SecretValue, cas: u64) -> Result<Written> {
+        self.write_kv2(mount, path, data, WriteOptions::new().cas(cas).verbatim(true)).await
+    }
+
+    async fn write_kv2(&self, mount: &str, path: &str, data: &SecretValue, options: WriteOptions) -> Result<Written> {
         let work = async {
             let mount = Mount::parse(mount)?;
             let path = SecretPath::parse(path)?;
             let name = format!("{}/{}", mount.wire(), path.wire());
             require_object(data, &name)?;
-            let cas = cas.map(|version| CasState::new(Observation { version, ..Observation::default() }));
-            let written = self.begin().write(SecretLocation::new(&mount, &path), data, cas).await?;
-            self.report_review(&name, Review::of_write(None, None, data));
-            Ok(written)
+            if !options.is_verbatim {
+                self.reject_printed_secret(&name, data)?;
+            }
+            let cas = options.cas.map(|version| CasState::new(Observation { version, ..Observation::default() }));
+            self.begin().write(SecretLocation::new(&mount, &path), data, cas).await
         };
         self.span("kv2.write", "").run(work).await
     }
@@ -66,7 +75,7 @@ impl<H: Host> Client<H> {
             let name = format!("{}/{}", mount.wire(), path.wire());
             require_object(changes, &name)?;
             let at = SecretLocation::new(&mount, &path);
-            self.begin_queued(at).await?.operation.patch(at, changes, cas, &name).await
+            self.begin_queued(at).await?.operation.patch(at, changes, WriteOptions::new().cas(cas), &name).await
         };
         self.span("kv2.patch", "").run(work).await
     }
@@ -84,16 +93,6 @@ impl<H: Host> Client<H> {
                 .await
         };
         self.span("kv2.delete", "").run(work).await
-    }
-
-    /// Deletes versions of a secret (deprecated in Rust, where an empty list deletes the newest version). Endpoint:
-    /// `POST mount/delete/path`.
-    #[deprecated = "an empty list deletes the newest version: use `kv2_delete_versions` or `kv2_delete_newest`"]
-    pub async fn kv2_delete(&self, mount: &str, path: &str, versions: &[u64]) -> Result<()> {
-        match versions {
-            [] => self.kv2_delete_newest(mount, path).await,
-            versions => self.kv2_delete_versions(mount, path, versions).await,
-        }
     }
 
     /// Soft-deletes the newest version of a secret. Endpoint: `DELETE mount/data/path`.
@@ -194,14 +193,41 @@ impl<H: Host> Client<H> {
         self.span("kv2.patch_metadata", "").run(work).await
     }
 
-    /// Permanently deletes a secret with all its versions and metadata. Endpoint: `DELETE mount/metadata/path`.
-    pub async fn kv2_delete_key(&self, mount: &str, path: &str) -> Result<()> {
+    /// Permanently deletes a secret with all its versions and metadata, and then the stage that a failed rotation may
+    /// have left, unless that is denied. Endpoints: `DELETE mount/metadata/path`, and the same for `path.baokit-stage`.
+    pub async fn kv2_destroy_secret(&self, mount: &str, path: &str) -> Result<()> {
         let work = async {
             let mount = Mount::parse(mount)?;
             let path = SecretPath::parse(path)?;
-            self.begin().delete_key(SecretLocation::new(&mount, &path)).await
+            let at = SecretLocation::new(&mount, &path);
+            let operation = self.begin();
+            // The secret goes first: while it exists, the stage may have the only value that its target accepts.
+            operation.destroy_secret(at).await?;
+            Box::pin(operation.destroy_stage(at)).await
         };
-        self.span("kv2.delete_key", "").run(work).await
+        self.span("kv2.destroy_secret", "").run(work).await
+    }
+
+    /// Like [`Self::kv2_destroy_secret`], for callers that know that there is no stage: the service's sweep, and the
+    /// command's `destroy --all`.
+    pub async fn kv2_destroy_without_stage(&self, mount: &str, path: &str) -> Result<()> {
+        let work = async {
+            let mount = Mount::parse(mount)?;
+            let path = SecretPath::parse(path)?;
+            self.begin().destroy_secret(SecretLocation::new(&mount, &path)).await
+        };
+        self.span("kv2.destroy_secret", "").run(work).await
+    }
+
+    /// Completes an interrupted [`Self::kv2_destroy_secret`] for the service, which has found the secret missing.
+    /// Returns `true` if there was a stage to delete.
+    pub async fn kv2_destroy_orphaned_stage(&self, mount: &str, path: &str) -> Result<bool> {
+        let work = async {
+            let mount = Mount::parse(mount)?;
+            let path = SecretPath::parse(path)?;
+            self.begin().destroy_orphaned_stage(SecretLocation::new(&mount, &path)).await
+        };
+        self.span("kv2.destroy_secret", "").run(work).await
     }
 
     /// Lists the names in a folder (`app/`; empty for the root), page by page. Endpoint: `LIST mount/metadata/folder`.

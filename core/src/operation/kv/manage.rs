@@ -76,7 +76,7 @@ impl<H: Host> Client<H> {
             let changes = changes.into();
             self.check_value(uri, &changes)?;
             check_cas(options.cas)?;
-            on_backend!(self, patch(uri, changes, options.cas))
+            on_backend!(self, patch(uri, changes, options))
         };
         self.span("patch", uri).run(work).await
     }

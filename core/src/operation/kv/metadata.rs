@@ -188,12 +188,12 @@ impl<H: Host> Operation<'_, H> {
         version.map_err(|error| self.annotate_error(summary, error))
     }
 
-    /// Deletes the key with all its versions.
+    /// Deletes the secret with all its versions.
     ///
     /// The request isn't retried if its response is lost, since a delayed request could delete a recreated key. A
     /// lagging node acknowledges the request without applying it. So unless the response shows that the node was up to
     /// date, a strong read checks that the key is gone, and the request is repeated if it isn't.
-    pub(super) async fn delete_key(&self, at: SecretLocation<'_>) -> Result<()> {
+    pub(super) async fn destroy_secret(&self, at: SecretLocation<'_>) -> Result<()> {
         self.check_mount(at).await?;
         let key = &at.key();
         let _invalidation = self.invalidate_on_drop(at);

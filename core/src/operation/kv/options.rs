@@ -121,13 +121,14 @@ impl ReadOptions {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WriteOptions {
     pub(super) cas: Option<u64>,
+    pub(super) is_verbatim: bool,
 }
 
 impl WriteOptions {
     /// Returns options without a condition: the last writer wins.
     #[must_use]
     pub const fn new() -> Self {
-        Self { cas: None }
+        Self { cas: None, is_verbatim: false }
     }
 
     /// Applies the change only if the secret's newest version is `version` (check-and-set). 0 means that the secret was
@@ -137,6 +138,14 @@ impl WriteOptions {
     #[must_use]
     pub fn cas(mut self, version: impl Into<Option<u64>>) -> Self {
         self.cas = version.into();
+        self
+    }
+
+    /// Accepts a value that looks like a printed secret. The Secrets API sets this for the body of a request.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn verbatim(mut self, is_verbatim: bool) -> Self {
+        self.is_verbatim = is_verbatim;
         self
     }
 }

@@ -9,17 +9,16 @@ use super::cas::{CasState, CasWriteResult, OnConflict, conflict_error, is_read_d
 use super::guarantee::Guarantee;
 use super::merge::{apply_patch, patch_between};
 use super::read::{Read, ReadResult, require_data};
-use super::review::Review;
 use super::rounds::Rounds;
 use super::write::{PatchOrPostResult, is_nothing_to_patch};
-use super::{Change, Operation};
+use super::{Change, Operation, WriteOptions};
 use crate::call::Observation;
 use crate::call::kv2::{self, ReadResponse, SecretLocation, VersionState, Written};
 use crate::config::Origin;
 use crate::error::{Code, Error, Reason, Result};
 use crate::host::Host;
 use crate::route::ServedBy;
-use crate::secret::SecretValue;
+use crate::secret::{Secret, SecretValue};
 
 /// The state of one `patch` call, kept across retries.
 struct Patch<'a, H> {
@@ -28,12 +27,12 @@ struct Patch<'a, H> {
     changes: &'a SecretValue,
     /// The version that the caller requires to be the newest.
     cas: Option<u64>,
+    /// Whether `changes` may look like a printed secret.
+    is_verbatim: bool,
     name: &'a (dyn Display + Sync),
     /// Whether to send a `PATCH` even if the mount has recently rejected one.
     forces_patch: bool,
     rounds: Rounds,
-    /// The review of `changes`, against the newest version once that was read.
-    review: Review,
 }
 
 impl<H: Host> Patch<'_, H> {
@@ -49,6 +48,7 @@ impl<H: Host> Patch<'_, H> {
             let ReadResult { response, summary } = match result {
                 // The token may be allowed to patch but not to read, which rules out a local merge.
                 Err(error) if is_read_denied(&error) => {
+                    self.reject_added_mask(None)?;
                     let call = kv2::patch_call(at, changes, cas)?;
                     let cas = cas.map(|version| CasState::new(Observation { version, ..Observation::default() }));
                     return operation.write_version(at, &call, changes, cas).await;
@@ -67,7 +67,7 @@ impl<H: Host> Patch<'_, H> {
             let held = response.version_state();
             let secret =
                 require_data(held, at, self.name, None).map_err(|error| operation.annotate_error(&summary, error))?;
-            self.review = Review::of_write(None, Some(&secret), changes);
+            self.reject_added_mask(Some(&secret))?;
             let merged = SecretValue::from(apply_patch(secret.expose(), changes.expose()));
             let now = operation.now();
             let is_rejected =
@@ -109,6 +109,13 @@ impl<H: Host> Patch<'_, H> {
             }
         }
     }
+
+    fn reject_added_mask(&self, old: Option<&Secret>) -> Result<()> {
+        if self.is_verbatim {
+            return Ok(());
+        }
+        self.operation.client.reject_added_mask(self.name, None, old, self.changes)
+    }
 }
 
 impl<H: Host> Operation<'_, H> {
@@ -117,14 +124,12 @@ impl<H: Host> Operation<'_, H> {
         &self,
         at: SecretLocation<'_>,
         changes: &SecretValue,
-        cas: Option<u64>,
+        WriteOptions { cas, is_verbatim }: WriteOptions,
         name: &(dyn Display + Sync),
     ) -> Result<Change> {
         let rounds = Rounds::new(self.now());
-        let review = Review::of_write(None, None, changes);
-        let mut patch = Patch { operation: self, at, changes, cas, name, forces_patch: false, rounds, review };
+        let mut patch = Patch { operation: self, at, changes, cas, is_verbatim, name, forces_patch: false, rounds };
         let new_version = patch.run().await.map_err(|error| patch.rounds.final_error(error))?.version();
-        self.client.report_review(name, patch.review);
         Ok(Change { old_version: new_version.saturating_sub(1), new_version, created: None })
     }
 

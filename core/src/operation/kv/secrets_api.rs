@@ -6,7 +6,7 @@
 use super::change::nest_under_fragment;
 use super::review::Review;
 use super::write::WriteKind;
-use super::{Change, Copied, CopyOptions, Created, Operation, ReadOptions, Search};
+use super::{Change, Copied, CopyOptions, Created, Operation, ReadOptions, Search, WriteOptions};
 use crate::call::kv2::SecretLocation;
 use crate::call::metadata::Metadata;
 use crate::call::{Call, Observation, secrets_api as api};
@@ -74,14 +74,7 @@ impl<H: Host> SecretsApiBackend<'_, H> {
         let value = nest_under_fragment(uri, value).take();
         let revision = self.0.with_session(|session| session.seen.revision());
         let call = api::write(endpoint, uri.as_str(), value, cas)?;
-        let (old_version, new_version) = match self.send(uri.as_str(), call).await {
-            Err(error) if cas.is_some() && error.code() == Code::RequestRejected => {
-                return Err(error.with_advice(
-                    "check the server messages; if a field is unknown, the Secrets API is too old for cas: upgrade it",
-                ));
-            }
-            versions => versions?,
-        };
+        let (old_version, new_version) = self.send(uri.as_str(), call).await?;
         self.record_version(uri, new_version, revision);
         if let Some(cas) = cas.filter(|cas| *cas != old_version) {
             let reason = format!("the Secrets API replaced version {old_version}, although cas was {cas}");
@@ -91,7 +84,16 @@ impl<H: Host> SecretsApiBackend<'_, H> {
         Ok(Change { old_version, new_version, created: (old_version == 0).then_some(Created::Secret) })
     }
 
-    pub async fn change(&self, purpose: WriteKind, uri: &SecretUri, value: SecretValue) -> Result<Change> {
+    pub async fn change(
+        &self,
+        purpose: WriteKind,
+        uri: &SecretUri,
+        value: SecretValue,
+        is_verbatim: bool,
+    ) -> Result<Change> {
+        if !is_verbatim {
+            self.0.client.reject_printed_secret(uri, &value)?;
+        }
         let endpoint = match purpose {
             WriteKind::Write | WriteKind::IfVersion(_) | WriteKind::Copy => "",
             WriteKind::Rotate => "/rotate",
@@ -103,9 +105,11 @@ impl<H: Host> SecretsApiBackend<'_, H> {
         self.write(endpoint, uri, value, purpose.cas()).await.inspect(|_| self.0.client.report_review(uri, review))
     }
 
-    pub async fn patch(&self, uri: &SecretUri, changes: SecretValue, cas: Option<u64>) -> Result<Change> {
-        let review = Review::of_write(uri.fragment().as_deref(), None, &changes);
-        self.write("/patch", uri, changes, cas).await.inspect(|_| self.0.client.report_review(uri, review))
+    pub async fn patch(&self, uri: &SecretUri, changes: SecretValue, options: WriteOptions) -> Result<Change> {
+        if !options.is_verbatim {
+            self.0.client.reject_printed_secret(uri, &changes)?;
+        }
+        self.write("/patch", uri, changes, options.cas).await
     }
 
     /// Deletes the newest version, or the one that the URI names.

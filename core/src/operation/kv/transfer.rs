@@ -5,7 +5,7 @@
 use serde::Serialize;
 
 use super::backend::on_backend;
-use super::cas::{CasSource, CasState};
+use super::cas::{CasSource, CasState, is_read_denied};
 use super::guarantee::Guarantee;
 use super::read::require_data;
 use super::turn::QueuedOperation;
@@ -257,7 +257,9 @@ impl<H: Host> Client<H> {
     /// the source, and can be undeleted. Endpoints: those of [`Client::move_to`].
     ///
     /// # Errors
-    /// Those of [`Client::move_to`].
+    /// Those of [`Client::move_to`]; [`RequestRejected`](crate::Code::RequestRejected) if the destination's
+    /// `max_versions` drops a copied version. The destination was then written, and the source is intact. That check
+    /// needs `read` on the destination, and is skipped without it.
     pub async fn move_with(&self, from: impl AsRef<str>, to: impl AsRef<str>, options: CopyOptions) -> Result<Copied> {
         let from = from.as_ref();
         let to = to.as_ref();
@@ -401,34 +403,77 @@ impl<H: Host> Operation<'_, H> {
         }
         let copied = Copied { source_version, old_version, new_version, created, older };
         if options.all_versions {
-            self.warn_if_history_changed(to, &copied).await;
+            self.warn_if_renumbered(to, &copied);
+            if options.is_for_move {
+                self.require_all_kept(to, &copied, &mut progress).await?;
+            } else {
+                self.warn_if_dropped(to, &copied, &mut progress).await;
+            }
         }
         Ok(copied)
     }
 
-    /// Warns if the destination renumbered or dropped copied versions.
-    async fn warn_if_history_changed(&self, destination: &SecretUri, copied: &Copied) {
-        let host = &self.client.host;
-        let uri = self.client.shared.name(destination.as_str());
+    fn warn_if_renumbered(&self, destination: &SecretUri, copied: &Copied) {
         let copies = copied.old_version.saturating_add(1)..=copied.new_version;
         let originals = copied.older.iter().copied().chain([copied.source_version]);
-        if let Some((from, to)) = originals.zip(copies.clone()).find(|(from, to)| from != to) {
-            host.notice(&Notice::VersionsRenumbered { uri, from, to });
+        if let Some((from, to)) = originals.zip(copies).find(|(from, to)| from != to) {
+            let uri = self.client.shared.name(destination.as_str());
+            self.client.host.notice(&Notice::VersionsRenumbered { uri, from, to });
         }
-        // The destination drops its oldest versions beyond `max_versions`. Detect that by reading the copies, because
-        // looking up the limit would need access to the metadata and the mount's settings. The copy has succeeded, so a
-        // failed read only ends this check.
-        let mut dropped = 0;
-        for version in copies.take(copied.older.len()) {
-            match self.read_version(SecretLocation::from_uri(destination), Some(version), Guarantee::Configured).await {
-                Ok((VersionState::Nothing, _)) => dropped += 1,
-                _ => break,
-            }
-        }
+    }
+
+    async fn warn_if_dropped(&self, destination: &SecretUri, copied: &Copied, progress: &mut Progress<'_, H>) {
+        // The copy has succeeded, so a failed read only ends this check.
+        let (dropped, _) = self.count_dropped(destination, copied, Guarantee::Configured, progress).await;
         if dropped > 0 {
+            let uri = self.client.shared.name(destination.as_str());
             let count = copied.older.len() + 1;
-            host.notice(&Notice::VersionsDropped { uri, copied: count, kept: count - dropped });
+            self.client.host.notice(&Notice::VersionsDropped { uri, copied: count, kept: count - dropped });
         }
+    }
+
+    /// Fails a move if the destination has dropped a copied version, before the source is deleted. A token that may not
+    /// read the destination can't check that, and still moves.
+    async fn require_all_kept(&self, to: &SecretUri, copied: &Copied, progress: &mut Progress<'_, H>) -> Result<()> {
+        // A lagging standby may still have a version that the leader has dropped.
+        let (dropped, failure) = self.count_dropped(to, copied, Guarantee::Strong, progress).await;
+        let count = copied.older.len() + 1;
+        let written = format!("the destination was written, up to version {}", copied.new_version);
+        if dropped > 0 {
+            let kept = count - dropped;
+            let reason =
+                format!("{written}, but keeps only {kept} of the {count} versions, so the source wasn't deleted");
+            let error = Error::new(Code::RequestRejected).about(to.to_string()).because(reason);
+            return Err(error.caused_by(Cause::DestinationDropsVersions));
+        }
+        let Some(error) = failure.filter(|error| !is_read_denied(error)) else { return Ok(()) };
+        let reason =
+            format!("{written}, but checking its versions failed ({}), so the source wasn't deleted", error.code());
+        let advice = "delete the source if the destination has all its versions, or move again with overwrite";
+        Err(error.about(to.to_string()).because(reason).with_advice(advice))
+    }
+
+    /// Counts the oldest copies that the destination has dropped because of its `max_versions`. Also returns the error
+    /// of a read that ended the count.
+    ///
+    /// It reads the copies, because looking up the limit would need access to the metadata and the mount's settings.
+    async fn count_dropped(
+        &self,
+        destination: &SecretUri,
+        copied: &Copied,
+        guarantee: Guarantee,
+        progress: &mut Progress<'_, H>,
+    ) -> (usize, Option<Error>) {
+        let mut dropped = 0;
+        for version in copied.old_version.saturating_add(1)..copied.new_version {
+            match self.read_version(SecretLocation::from_uri(destination), Some(version), guarantee).await {
+                Ok((VersionState::Nothing, _)) => dropped += 1,
+                Ok(_) => break,
+                Err(error) => return (dropped, Some(error)),
+            }
+            progress.advance();
+        }
+        (dropped, None)
     }
 
     /// Appends the readable older versions to `sources`, newest first.

@@ -200,7 +200,7 @@ impl<H: Host> Sys<'_, H> {
     /// [`InvalidNode`](crate::Code::InvalidNode).
     pub async fn unseal(self, share: impl Into<SecretValue>) -> Result<SealStatus> {
         let share = share.into();
-        self.post_unseal("sys.unseal", json!({ "key": share, "reset": false })).await
+        self.post_unseal("sys.unseal", json!({ "key": share.expose(), "reset": false })).await
     }
 
     /// Discards the unseal keys that a sealed node has received so far.

@@ -176,7 +176,7 @@ impl<H: Host> Sys<'_, H> {
 }
 
 /// An audit device, which logs requests and responses. See [`Sys::audit_devices`](crate::Sys::audit_devices).
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct AuditDevice {
     /// The device type: `file`, `syslog`, `socket` or `http`.
@@ -188,6 +188,18 @@ pub struct AuditDevice {
     /// The device's options, such as `file_path`.
     #[serde(default, deserialize_with = "super::null_as_empty")]
     pub options: BTreeMap<String, String>,
+}
+
+/// Hides the values of `options`: `headers` and `uri` can hold a collector's credential.
+impl std::fmt::Debug for AuditDevice {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let options: BTreeMap<_, _> = self.options.keys().map(|name| (name, crate::secret::PLACEHOLDER)).collect();
+        f.debug_struct("AuditDevice")
+            .field("kind", &self.kind)
+            .field("description", &self.description)
+            .field("options", &options)
+            .finish()
+    }
 }
 
 /// A mounted secrets engine or auth method. See [`Sys::mounts`](crate::Sys::mounts).

@@ -66,7 +66,7 @@ impl<H: Host> Sys<'_, H> {
     /// [`Code::WrappingTokenSpent`] if the token was already unwrapped or has expired.
     pub async fn wrapping_lookup(self, token: impl Into<SecretValue>) -> Result<WrappingInfo> {
         let token = token.into();
-        let body = json!({ "token": token });
+        let body = json!({ "token": token.expose() });
         let call =
             Call::post("sys/wrapping/lookup", RetrySafety::Harmless, body, ServerResponse::data)?.unauthenticated();
         self.run_traced("sys.wrapping_lookup", call).await
@@ -93,7 +93,7 @@ impl<H: Host> Sys<'_, H> {
     /// As [`Sys::wrapping_lookup`]; [`Code::Indeterminate`].
     pub async fn rewrap(self, token: impl Into<SecretValue>) -> Result<Wrapped> {
         let token = token.into();
-        let body = json!({ "token": token });
+        let body = json!({ "token": token.expose() });
         self.run_traced(
             "sys.rewrap",
             Call::post("sys/wrapping/rewrap", RetrySafety::Unsafe, body, Wrapped::from_response)?,

@@ -17,7 +17,7 @@ fn stamped(at: Duration) -> Reply {
 
 /// Runs `test` while another handle is held, with its background task.
 fn with_handle(world: &World, timeout: Duration, test: impl AsyncFnOnce(&Client<World>)) {
-    let client = world.client(World::settings(1).deadline(timeout));
+    let client = world.client(World::settings(1).timeout(timeout));
     world.run(async {
         let kept = client.keep(SECRET).await.unwrap();
         let test = async {

@@ -27,7 +27,7 @@ fn server_with(latency: impl Fn(&Seen) -> Duration + 'static) -> Server {
 }
 
 fn hasty_client(server: &Server) -> Client<World> {
-    server.world.client(server.login(json!({"token_ttl": 3600})).deadline(2 * SECOND))
+    server.world.client(server.login(json!({"token_ttl": 3600})).timeout(2 * SECOND))
 }
 
 fn times(server: &Server, target: &str) -> Vec<Duration> {
@@ -80,7 +80,7 @@ fn lost_renewal_leaves_time_for_another() {
         let is_first = Cell::new(true);
         let is_lost = move |seen: &Seen| seen.target == RENEW && is_first.take();
         let server = server_with(move |seen| if is_lost(seen) { LOST } else { Duration::ZERO });
-        let client = server.world.client(server.login(json!({"token_ttl": 3600})).deadline(timeout * SECOND));
+        let client = server.world.client(server.login(json!({"token_ttl": 3600})).timeout(timeout * SECOND));
         server.keep(&client, ROLE, async |kept| server.stays_valid(kept, 100, 0).await);
         assert_eq!(server.count(CREATE), 1, "timeout {timeout}");
     }
@@ -168,7 +168,7 @@ fn lost_lookup_leaves_time_to_renew_the_token() {
     let is_first = Cell::new(true);
     let server = server_with(move |seen| if seen.at > 10 * SECOND && is_first.take() { LOST } else { Duration::ZERO });
     let token = server.token(json!({"ttl": "30s"}));
-    let client = server.world.client(super::settings().token(token).deadline(5 * SECOND));
+    let client = server.world.client(super::settings().token(token).timeout(5 * SECOND));
     server.world.run(baokit_core::within(&server.world, 60 * SECOND, client.keep_token_alive()));
     server.world.run(client.read(SECRET)).unwrap();
 }

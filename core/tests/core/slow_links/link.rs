@@ -89,7 +89,7 @@ pub fn successes(layout: Layout, timeout: Duration, delay: Delay, starts_fast: b
         }
     })
     .with_health();
-    let settings = World::settings(if layout == Layout::List { 3 } else { 1 }).deadline(timeout);
+    let settings = World::settings(if layout == Layout::List { 3 } else { 1 }).timeout(timeout);
     let link =
         Link { world: world.clone(), delay: Delay::None.into(), idle: RefCell::default(), downloads: Rc::new(()) };
     let client = Client::new(link, settings.build().unwrap());

@@ -69,7 +69,9 @@ impl Actor {
                 write.map(|written| written.version())
             }
             Kind::Write(value) => self.client.write(uri, value.as_str()).await.map(|change| change.new_version),
-            Kind::Rotate(value) => self.client.rotate(uri, value.as_str()).await.map(|change| change.new_version),
+            Kind::Rotate(value) => {
+                self.client.rotate_or_create(uri, value.as_str()).await.map(|change| change.new_version)
+            }
             Kind::Recorded(value) => match self.rotate(&uri, value, start).await {
                 Some(result) => result.map(|rotated| rotated.new_version),
                 None => {
@@ -91,10 +93,10 @@ impl Actor {
     /// Starts a rotation and cancels it after a pseudo-random delay. Unless it succeeded, resumes it by operation ID
     /// until half the deadline has passed. Returns `None` if the last attempt timed out, leaving the outcome unknown.
     async fn rotate(&self, uri: &str, value: &str, start: Duration) -> Option<baokit::Result<Rotated>> {
-        let new = self.client.rotation().value(value);
+        let new = self.client.rotation().or_create().value(value);
         let moment = value.bytes().fold(0_u64, |sum, byte| sum * 31 + u64::from(byte)) % CANCEL_WITHIN_MS;
         let mut result = within_time(Duration::from_millis(moment), self.client.rotate_with(uri, &new)).await;
-        let mut resumed = self.client.resume_rotation(new.operation_id()).value(value);
+        let mut resumed = self.client.resume_rotation(new.operation_id()).or_create().value(value);
         while !matches!(result, Some(Ok(_))) && self.recorder.now() < start + DEADLINE / 2 {
             tokio::time::sleep(WRITER_PAUSE).await;
             result = within_time(DEADLINE / 2, self.client.rotate_with(uri, &resumed)).await;
@@ -153,7 +155,7 @@ impl Load {
     pub(crate) fn start(cluster: &Cluster, nodes: &[String]) -> Result<Self> {
         let recorder = Arc::new(Recorder::default());
         let actor = |number: usize, urls: Vec<String>| {
-            let client = cluster.client_builder()?.urls(urls).deadline(DEADLINE).build()?;
+            let client = cluster.client_builder()?.urls(urls).timeout(DEADLINE).build()?;
             Ok::<_, Error>(Actor { number, client, recorder: recorder.clone() })
         };
         let rotated_nodes = nodes.iter().cycle().skip(1).take(nodes.len()).cloned().collect();

@@ -245,8 +245,7 @@ fn check_failures(
 impl ProxiedClient {
     async fn new(cluster: &Cluster, recorder: &Arc<Recorder>, number: usize, deadline: Duration) -> Result<Self> {
         let forwarders = Forwarder::start_all(cluster).await?;
-        let client =
-            cluster.client_builder()?.urls(forwarders.iter().map(Forwarder::url)).deadline(deadline).build()?;
+        let client = cluster.client_builder()?.urls(forwarders.iter().map(Forwarder::url)).timeout(deadline).build()?;
         Ok(Self { actor: Actor { number, client, recorder: recorder.clone() }, deadline, forwarders })
     }
 

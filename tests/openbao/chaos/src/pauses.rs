@@ -88,7 +88,7 @@ struct Probes {
 impl Probes {
     fn new(cluster: &Cluster, recorder: &Arc<Recorder>, number: usize, old: NodeId) -> Result<Self> {
         let actor = |offset: usize, urls: Vec<String>, deadline| {
-            let client = cluster.client_builder()?.urls(urls).deadline(deadline).build()?;
+            let client = cluster.client_builder()?.urls(urls).timeout(deadline).build()?;
             Ok::<_, ha_cluster::Error>(Actor {
                 number: OTHERS + 3 * number + offset,
                 client,

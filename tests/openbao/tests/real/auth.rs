@@ -22,7 +22,7 @@ path "secret/*" { capabilities = ["create", "update", "read", "list"] }
 "#;
 
 fn builder(url: &str) -> Builder {
-    Client::builder().url(url).allowed_mounts(["secret"]).deadline(Duration::from_secs(10))
+    Client::builder().url(url).allowed_mounts(["secret"]).timeout(Duration::from_secs(10))
 }
 
 fn with(url: &str, credential: baokit::Result<Credential>) -> Client {

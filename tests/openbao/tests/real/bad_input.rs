@@ -102,7 +102,7 @@ async fn kv1(server: AnyServer) {
             kv2.delete_versions("app", &[1]).await,
             kv2.undelete("app", &[1]).await,
             kv2.destroy("app", &[1]).await,
-            kv2.delete_key("app").await,
+            kv2.destroy_secret("app").await,
             kv2.write_metadata("app", change).await.map(drop),
             client.delete(whole).await,
         ];
@@ -110,8 +110,9 @@ async fn kv1(server: AnyServer) {
     }
     let names = ["kv1/data/app", "KVv1", "a KVv2 mount"];
     assert_error(client.write(whole, data(CANARY)).await, Code::UnsupportedEngine, &names);
-    assert_error(client.rotate(whole, data(CANARY)).await, Code::UnsupportedEngine, &names);
-    assert_error(client.rotate_with(key, &client.rotation()).await, Code::UnsupportedEngine, &names);
+    assert_error(client.rotate_or_create(whole, data(CANARY)).await, Code::UnsupportedEngine, &names);
+    assert_error(client.rotate_with(key, &client.rotation().or_create()).await, Code::UnsupportedEngine, &names);
+    assert_error(client.rotate(whole, data(CANARY)).await, Code::SecretNotFound, &[whole]);
     assert_eq!(absent, raw(server.address(), "GET", "/v1/kv1/data/app", &Value::Null));
     assert_error(client.request("LIST", "kv1", None).await, Code::NotFound, &["kv1"]);
 
@@ -120,6 +121,7 @@ async fn kv1(server: AnyServer) {
     assert_error(client.read(whole).await, Code::UnsupportedEngine, &names);
     assert_error(client.read(key).await, Code::UnsupportedEngine, &names);
     assert_error(client.write(key, CANARY).await, Code::UnsupportedEngine, &names);
+    assert_error(client.rotate(key, CANARY).await, Code::UnsupportedEngine, &names);
     assert_error(client.kv2("kv1").read("app").strong().await, Code::UnsupportedEngine, &names);
     // A native KVv1 secret that happens to be under `data/`.
     raw(server.address(), "POST", "/v1/kv1/data/own", &data(CANARY));
@@ -271,7 +273,7 @@ async fn two_dots(server: AnyServer) {
     client.undelete(uri, &[2]).await.unwrap();
     client.rotate_with(&format!("{uri}#token"), &client.rotation()).await.unwrap();
     client.copy(uri, "openbao+kv2://secret/copy", false).await.unwrap();
-    client.kv2("secret").delete_key("x..y").await.unwrap();
+    client.kv2("secret").destroy_secret("x..y").await.unwrap();
     assert_error(client.read(uri).await, Code::SecretNotFound, &["x..y"]);
 }
 
@@ -283,7 +285,7 @@ async fn many_keys(server: AnyServer) {
     kv2.patch("big", keys(400..800)).await.unwrap();
     let uri = |key: &str| format!("openbao+kv2://secret/big#{key}");
     assert_eq!(client.write(uri("k7"), "new").await.unwrap().new_version, 3);
-    assert_eq!(client.rotate(uri("k8"), json!({"a": [1, "x"]})).await.unwrap().new_version, 4);
+    assert_eq!(client.rotate_or_create(uri("k8"), json!({"a": [1, "x"]})).await.unwrap().new_version, 4);
     client.rotate_with(uri("k9"), &client.rotation().value("rotated")).await.unwrap();
     let held = client.read("openbao+kv2://secret/big").await.unwrap();
     let (held, count) = (held.expose(), held.expose().as_object().unwrap().len());

@@ -46,7 +46,7 @@ fn started() -> Server {
 
 fn client(urls: &[&str], token: &str) -> Client {
     let builder = Client::builder().urls(urls).token(token).allowed_mounts(["secret"]);
-    builder.deadline(Duration::from_secs(20)).build().unwrap()
+    builder.timeout(Duration::from_secs(20)).build().unwrap()
 }
 
 /// Exercises the basic operations that every server supports.
@@ -235,7 +235,7 @@ async fn with_a_standby(version: Version, settings: &Settings, has_index: bool) 
         let response = client.send("GET", "secret/data/app").await.unwrap();
         assert_eq!(response.header_value("x-vault-index").is_some(), has_index);
         for name in ["app", "many", "many/a", "many/b", "many/c", "many/below/d"] {
-            client.kv2("secret").delete_key(name).await.unwrap();
+            client.kv2("secret").destroy_secret(name).await.unwrap();
         }
     }
 }

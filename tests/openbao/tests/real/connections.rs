@@ -123,7 +123,7 @@ async fn client_connects_to_unix_socket_of_bao_proxy() {
     proxy.assert_serves(Client::builder().url(&url)).await;
 
     drop(proxy);
-    let client = Client::builder().url(&url).token("root").deadline(Duration::from_millis(300)).build().unwrap();
+    let client = Client::builder().url(&url).token("root").timeout(Duration::from_millis(300)).build().unwrap();
     let error = client.lookup_self().await.unwrap_err();
     assert_eq!((error.code(), error.node()), (Code::ServerUnreachable, Some(url.as_str())), "{error}");
 }

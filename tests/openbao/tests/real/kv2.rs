@@ -43,9 +43,9 @@ async fn versions(server: AnyServer) {
     kv2.delete_versions("none", &[1]).await.unwrap();
     kv2.undelete("none", &[1]).await.unwrap();
     kv2.destroy("none", &[1]).await.unwrap();
-    kv2.delete_key("none").await.unwrap();
+    kv2.destroy_secret("none").await.unwrap();
 
-    kv2.delete_key("app").await.unwrap();
+    kv2.destroy_secret("app").await.unwrap();
     assert_error(kv2.read("app").await, Code::SecretNotFound, &["secret/app"]);
     assert_error(kv2.metadata("app").await, Code::SecretNotFound, &["secret/metadata/app"]);
     write(&kv2, "app", json!({"n": "recreated"}), 0).await;
@@ -77,8 +77,8 @@ async fn patches(server: AnyServer) {
         client.request("POST", "secret/data/null", Some(json!({"data": null}).into())).await.unwrap();
         assert_eq!(kv2.patch("null", json!({"x": 1})).await.unwrap().new_version, 3);
         assert_eq!(kv2.read("null").await.unwrap().expose(), &json!({"x": 1}));
-        kv2.delete_key("app").await.unwrap();
-        kv2.delete_key("null").await.unwrap();
+        kv2.destroy_secret("app").await.unwrap();
+        kv2.destroy_secret("null").await.unwrap();
     }
 
     // Patching also works with a token that can't read the secret.
@@ -331,7 +331,7 @@ async fn uris(server: AnyServer) {
         );
         assert_error(client.list("openbao+kv2://other/"), Code::TenantMountMismatch, &["other"]);
         assert_error(client.search("openbao+kv2://other/", "x").await, Code::TenantMountMismatch, &["other"]);
-        client.kv2("secret").delete_key("app/api").await.unwrap();
+        client.kv2("secret").destroy_secret("app/api").await.unwrap();
     }
 }
 
@@ -433,9 +433,13 @@ async fn all_versions(server: AnyServer) {
     assert_eq!([held("copy", 1).await, held("copy", 2).await, held("copy", 3).await], [Ok(3), Ok(6), Ok(7)]);
     // The destination's own `max_versions` applies.
     kv2.write_metadata("new", MetadataChange::new().max_versions(2)).await.unwrap();
-    client.move_with(uri("old"), uri("new"), all).await.unwrap();
+    let moved = client.move_with(uri("old"), uri("new"), all).await;
+    assert_error(moved, Code::RequestRejected, &["the destination was written", "max_versions"]);
     let kept = [held("new", 1).await, held("new", 2).await, held("new", 3).await];
     assert_eq!(kept, [Err(Code::VersionNotFound), Ok(6), Ok(7)]);
+    assert_eq!([held("old", 3).await, held("old", 6).await, held("old", 7).await], [Ok(3), Ok(6), Ok(7)]);
+
+    client.move_with(uri("old"), uri("moved"), all).await.unwrap();
     assert_eq!([held("old", 3).await, held("old", 7).await], [Err(Code::VersionDeleted); 2]);
     client.undelete(uri("old"), &[3, 6, 7]).await.unwrap();
     assert_eq!([held("old", 3).await, held("old", 6).await, held("old", 7).await], [Ok(3), Ok(6), Ok(7)]);
@@ -454,6 +458,43 @@ async fn lists_are_paginated_on_raft_storage() {
     }
 }
 
+async fn dropped_versions(server: AnyServer) {
+    let client = server.root();
+    let kv2 = client.kv2("secret");
+    let (from, to) = ("openbao+kv2://secret/from", "openbao+kv2://secret/to");
+    let keep_all = async |path: &str| {
+        let limit = json!({"max_versions": 100}).into();
+        client.request("POST", &format!("secret/metadata/{path}"), Some(limit)).await.unwrap();
+    };
+    keep_all("from").await;
+    for cas in 0..13 {
+        write(&kv2, "from", json!({"n": cas + 1}), cas).await;
+    }
+    let all = CopyOptions::new().all_versions(true);
+    let moved = client.move_with(from, to, all).await;
+    assert_error(moved, Code::RequestRejected, &["the destination was written", "only 10 of the 13"]);
+    for version in 1..=13 {
+        kv2.read("from").version(version).await.unwrap();
+    }
+
+    keep_all("to").await;
+    assert_eq!(client.move_with(from, to, all.overwrite(true)).await.unwrap().new_version, 26);
+    assert_error(client.read(from).await, Code::SecretDeleted, &[]);
+}
+
+async fn stage(server: AnyServer) {
+    let root = server.root().kv2("secret");
+    let policy = r#"path "secret/metadata/app" { capabilities = ["delete"] }"#;
+    for (client, keeps_stage) in [(server.root(), false), (server.limited(policy).await, true)] {
+        for path in ["app", "app.baokit-stage"] {
+            write(&root, path, json!({"value": CANARY}), 0).await;
+        }
+        client.kv2("secret").destroy_secret("app").await.unwrap();
+        assert_error(root.metadata("app").await, Code::SecretNotFound, &[]);
+        assert_eq!(root.metadata("app.baokit-stage").await.is_ok(), keeps_stage);
+    }
+}
+
 on_each! { AnyServer::all() =>
     versions: reads_distinguish_deleted_and_destroyed_versions
     patches: patch_merges_with_or_without_patch_capability
@@ -467,5 +508,7 @@ on_each! { AnyServer::all() =>
     uris: kv2_operations_accept_uris_and_reject_invalid_arguments
     searches: search_finds_paths_and_owners_with_or_without_scan_capability
     copies: copy_keeps_source_and_move_deletes_it
+    dropped_versions: move_that_drops_versions_keeps_the_source
+    stage: destroy_secret_deletes_the_stage_unless_denied
     all_versions: all_readable_versions_are_copied_and_moved
 }

@@ -62,7 +62,7 @@ async fn every_name(server: AnyServer) {
         kv2.delete_newest(&path).await.unwrap_or_else(|e| panic!("{path}: {e}"));
         assert_eq!(kv2.read(&path).await.unwrap_err().code(), Code::SecretDeleted, "{path}");
         kv2.undelete(&path, &[1]).await.unwrap_or_else(|e| panic!("{path}: {e}"));
-        kv2.delete_key(&path).await.unwrap();
+        kv2.destroy_secret(&path).await.unwrap();
     }
     for name in folders {
         let path = format!("folders/{name}x");
@@ -169,13 +169,14 @@ async fn overlapping_mounts(server: AnyServer) {
                 guarded.read(uri).await.map(drop),
                 guarded.write(uri, value.clone()).await.map(drop),
                 guarded.rotate(uri, value.clone()).await.map(drop),
+                guarded.rotate_or_create(uri, value.clone()).await.map(drop),
                 guarded.versions(uri).await.map(drop),
                 guarded.metadata(uri).await.map(drop),
                 guarded.delete(uri).await,
                 guarded.destroy(uri, &[1]).await,
                 guarded.set_owner(uri, "me").await,
                 guarded.copy(uri, &format!("{uri}2"), false).await.map(drop),
-                guarded.kv2(mount).delete_key(path).await,
+                guarded.kv2(mount).destroy_secret(path).await,
                 guarded.kv2(mount).write(path, value).cas(1).await.map(drop),
             ];
             for (i, result) in results.into_iter().enumerate() {

@@ -115,7 +115,7 @@ async fn shares(version: Version) {
 
 fn with_short_deadline(server: &Server, init: &Initialization) -> Client {
     let token = init.root_token.expose_str().unwrap();
-    Client::builder().url(server.url()).token(token).deadline(Duration::from_secs(1)).build().unwrap()
+    Client::builder().url(server.url()).token(token).timeout(Duration::from_secs(1)).build().unwrap()
 }
 
 /// Rotates the encryption key, rekeys, and unseals the node with the new shares.

@@ -28,9 +28,10 @@ async fn resumed(client: &Client, operation_id: &str) -> Result<()> {
 
 async fn examples(server: AnyServer) {
     let (client, other) = (server.root(), server.root());
+    client.write("openbao+kv2://secret/app/api#token", "old-value").await.unwrap();
     another_process(&client, &other, "openbao+kv2://secret/app/api#token").await.unwrap();
-    assert_eq!(recorded(&client, |id| assert!(!id.is_empty())).await.unwrap(), 2);
-    assert_eq!(other.read("openbao+kv2://secret/app/api#token").await.unwrap().version(), 2);
+    assert_eq!(recorded(&client, |id| assert!(!id.is_empty())).await.unwrap(), 3);
+    assert_eq!(other.read("openbao+kv2://secret/app/api#token").await.unwrap().version(), 3);
 }
 
 on_each! { AnyServer::all() =>

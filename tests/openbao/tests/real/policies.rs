@@ -27,7 +27,7 @@ async fn policies(server: AnyServer) {
     assert_eq!(code(reader.write(URI, json!({})).await), Code::PermissionDenied);
     assert_eq!(code(reader.read(OTHER).await), Code::PermissionDenied);
 
-    root.kv2("secret").delete_key("app/api").await.unwrap();
+    root.kv2("secret").destroy_secret("app/api").await.unwrap();
     let writer = server.limited(policy("To also write, rotate, delete and undelete it")).await;
     writer.write(URI, json!({"token": "one"})).await.unwrap();
     writer.patch(URI, json!({"pin": 7})).await.unwrap();
@@ -39,7 +39,7 @@ async fn policies(server: AnyServer) {
     writer.undelete(URI, &[4]).await.unwrap();
     writer.delete(format!("{URI}?version=3")).await.unwrap();
     assert_eq!(code(writer.destroy(URI, &[4]).await), Code::PermissionDenied);
-    assert_eq!(code(writer.kv2("secret").delete_key("app/api").await), Code::PermissionDenied);
+    assert_eq!(code(writer.kv2("secret").destroy_secret("app/api").await), Code::PermissionDenied);
     assert_eq!(code(writer.write(OTHER, json!({})).await), Code::PermissionDenied);
 
     let lister = server.limited(r#"path "secret/metadata/app/" { capabilities = ["list"] }"#).await;

@@ -22,7 +22,7 @@ async fn watched(server: AnyServer) {
     other.delete(URI).await.unwrap();
     let quiet = tokio::time::timeout(Duration::from_millis(2500), watch.next()).await;
     assert!(quiet.is_err(), "a deletion must not be reported");
-    other.kv2("secret").delete_key("app").await.unwrap();
+    other.kv2("secret").destroy_secret("app").await.unwrap();
     other.write(TOKEN, "recreated").await.unwrap();
     assert_eq!(watch.next().await.unwrap().version(), 1);
     client.close();

@@ -55,12 +55,13 @@ private suspend fun call(client: Client, step: JsonNode): Any {
     val second = step.at("/args/1")
     val overwrite = step.at("/options/overwrite").asBoolean()
     val minVersion = step.at("/options/min_version").numberValue()?.toLong()?.toULong()
+    val mustExist = step.at("/options/must_exist").takeIf { it.isBoolean }?.booleanValue()
     fun value() = json.convertValue(second, Any::class.java)
     fun versions() = second.map { it.asLong().toULong() }
     return when (val op = step["op"].asText()) {
         "read" -> client.read(uri, minVersion).use(::fields)
         "write" -> client.write(uri, value())
-        "rotate" -> client.rotate(uri, value())
+        "rotate" -> client.rotate(uri, value(), mustExist)
         "patch" -> client.patch(uri, value())
         "delete" -> client.delete(uri)
         "undelete" -> client.undelete(uri, versions())

@@ -6,6 +6,7 @@ import Foundation
 struct Step: Decodable {
     struct Options: Decodable {
         let minVersion: UInt64?
+        let mustExist: Bool?
         let overwrite: Bool?
     }
 
@@ -54,7 +55,7 @@ func call(_ client: Client, _ step: Step) async throws -> any Sendable {
             customMetadata: secret.customMetadata()
         )
     case "write": return try await client.write(uri: uri, value: step.args[1])
-    case "rotate": return try await client.rotate(uri: uri, value: step.args[1])
+    case "rotate": return try await client.rotate(uri: uri, value: step.args[1], mustExist: step.options?.mustExist)
     case "patch": return try await client.patch(uri: uri, changes: step.args[1])
     case "delete": return try await client.delete(uri: uri)
     case "undelete": return try await client.undelete(uri: uri, versions: step.argument(1))

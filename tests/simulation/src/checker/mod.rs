@@ -94,6 +94,7 @@ const TABLE: &[(Invariant, bool, &str, &str)] = &[
     (Invariant::NeedlessReplacement, true, "needless-replacement", "a replica's lag doesn't replace a pool's user"),
     (Invariant::SlowFailure, true, "slow-failure", "a healthy cluster serves every call, if requests take up to 8 s"),
     (Invariant::SlowToAdapt, true, "slow-to-adapt", "on such a link, the third read is fresh and takes one request"),
+    (Invariant::TokenLost, true, "token-lost", "a periodic token survives an election during its renewal"),
 ];
 
 /// The invariants whose violation costs a fallback, requests or time. A campaign reports them as rates, and

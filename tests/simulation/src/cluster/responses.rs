@@ -51,6 +51,12 @@ pub(crate) fn internal_error() -> Response {
     errors(500, "internal error")
 }
 
+/// Returns the 502 from a proxy that has sent the request to a dead node.
+pub(crate) fn bad_gateway() -> Response {
+    let headers = vec![("Content-Type".to_owned(), "text/plain".to_owned())];
+    Response { status: 502, headers, body: b"Bad Gateway".to_vec() }
+}
+
 /// Returns the 503 from a proxy that can't reach any server.
 pub(crate) fn unavailable(retry_after: Option<Duration>) -> Response {
     let mut headers = vec![("Content-Type".to_owned(), "text/html".to_owned())];

@@ -133,7 +133,7 @@ impl Scenario {
         let urls = if self.knows_nodes { (0..nodes).map(address).collect() } else { vec![BALANCER.to_owned()] };
         let credential =
             if self.logs_in { Credential::app_role(ROLE_ID, SECRET_ID).ok()? } else { Credential::token(FIXED) };
-        let settings = Settings::builder(Provider::OpenBao).urls(urls).credential(credential).deadline(self.deadline);
+        let settings = Settings::builder(Provider::OpenBao).urls(urls).credential(credential).timeout(self.deadline);
         settings.allowed_mounts(["secret", "openbao+database:database"]).build().ok()
     }
 }

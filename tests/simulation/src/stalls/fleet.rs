@@ -121,7 +121,7 @@ impl Fleet {
         world.client_states.borrow_mut().push(ClientState::default());
         let host = SimulatedHost::new(world.clone(), id, world.draw(Random::fork), true);
         let settings = Settings::builder(Provider::OpenBao).urls(self.cell.layout.urls(world.profile.nodes));
-        Ok(Client::new(host, self.cell.source.configure(settings.deadline(self.cell.timeout))?.build()?))
+        Ok(Client::new(host, self.cell.source.configure(settings.timeout(self.cell.timeout))?.build()?))
     }
 
     /// Starts `call` once per `period`, each time in its own task.

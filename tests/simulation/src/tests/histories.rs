@@ -324,8 +324,8 @@ fn checker_finds_expected_violations_in_sample_histories() {
     // The lease workload checks these as it runs: see leases.rs.
     covered.extend(["expired-credential", "too-many-orphans", "no-credential", "lease-left"]);
     covered.extend(["dead-connection", "needless-wait", "needless-replacement"]);
-    // So do the slow and overload workloads.
-    covered.extend(["slow-failure", "slow-to-adapt", "overload-failure", "added-load", "slow-recovery"]);
+    // So do the slow, overload and token workloads.
+    covered.extend(["slow-failure", "slow-to-adapt", "overload-failure", "added-load", "slow-recovery", "token-lost"]);
     assert_eq!(covered, checker::table().map(|(name, ..)| name).collect());
 }
 

@@ -34,7 +34,7 @@ fn play(seed: u64, secret_id: &str, share: f64, end: Duration) -> (Rc<World>, Op
     let world = Rc::new(World::new(profile, cluster, random.fork(), false));
     world.client_states.borrow_mut().push(ClientState::default());
     let credential = Credential::app_role(ROLE_ID, secret_id).unwrap();
-    let settings = Settings::builder(Provider::OpenBao).urls(urls).credential(credential).deadline(TIMEOUT);
+    let settings = Settings::builder(Provider::OpenBao).urls(urls).credential(credential).timeout(TIMEOUT);
     let host = SimulatedHost::new(world.clone(), ClientId(0), random.fork(), true);
     let (client, success) = (Client::new(host, settings.build().unwrap()), Rc::new(Cell::new(None)));
     let (clock, first) = (world.clone(), success.clone());

@@ -4,7 +4,7 @@
 const OPTIONS = { url: "http://127.0.0.1:1", token: "root", allowedMounts: ["secret"] };
 const URI = "openbao+kv2://secret/app/api#token";
 
-test.each(["baokit", "baokit/api", "baokit/sys", "baokit/service", "baokit/testing", "baokit/init"])("%s can be imported", (name) => {
+test.each(["baokit", "baokit/sys", "baokit/service", "baokit/testing", "baokit/init"])("%s can be imported", (name) => {
   expect(Object.keys(require(name))).not.toEqual([]);
 });
 

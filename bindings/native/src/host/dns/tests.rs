@@ -73,7 +73,7 @@ async fn cluster(nodes: [Node; 3]) -> (Client, Arc<AtomicUsize>) {
         });
     }
     let builder = Client::builder().url(format!("http://{NAME}:{port}")).token("root").allowed_mounts(["secret"]);
-    (builder.deadline(Duration::from_secs(20)).build().unwrap(), failures)
+    (builder.timeout(Duration::from_secs(20)).build().unwrap(), failures)
 }
 
 /// Checks that a call succeeds, and that later calls go directly to the healthy node.

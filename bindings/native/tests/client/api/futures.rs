@@ -28,6 +28,7 @@ async fn call_every_method(client: &Client) -> Result<()> {
     client.patch(&uri, &json!({})).await?;
     client.rotate(&uri, "a").await?;
     client.rotate_existing(&uri, "a").await?;
+    client.rotate_or_create(&uri, "a").await?;
     client.rotate_with(&uri, &client.rotation()).await?;
     client.delete(&uri).await?;
     client.undelete(&uri, &[1]).await?;

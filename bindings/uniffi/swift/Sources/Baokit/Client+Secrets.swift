@@ -4,15 +4,10 @@ import BaokitGenerated
 
 extension Client {
     /// Reads a secret, or one key of it if the URI has a fragment such as `#token`. Fails with `STALE_READ` if the
-    /// latest version is older than `minVersion`.
-    public func read(uri: String, minVersion: UInt64? = nil, timeout: Seconds? = nil) async throws -> Secret {
-        try await read(uri: uri, minVersion: minVersion, strong: false, timeout: timeout)
-    }
-
-    /// Reads like the other overload. With `strong`, the leader proves that the result is current, which takes a second
-    /// request and a Raft write.
+    /// latest version is older than `minVersion`. With `strong`, the leader proves that the result is current, which
+    /// takes a second request and a Raft write.
     public func read(
-        uri: String, minVersion: UInt64? = nil, strong: Bool, timeout: Seconds? = nil
+        uri: String, minVersion: UInt64? = nil, strong: Bool = false, timeout: Seconds? = nil
     ) async throws -> Secret {
         try await run { try await $0.read(uri: uri, minVersion: minVersion, timeout: timeout, strong: strong) }
     }
@@ -23,38 +18,28 @@ extension Client {
     }
 
     /// Writes a new version. If the URI has a fragment, `value` replaces that key. Otherwise `value` is the whole
-    /// secret and must be an object.
+    /// secret and must be an object. With `cas`, it fails with `CAS_CONFLICT` unless that is the secret's latest
+    /// version. 0 means never written.
     @discardableResult
-    public func write(uri: String, value: Value, timeout: Seconds? = nil) async throws -> Change {
-        try await run { try await $0.write(uri: uri, value: value, timeout: timeout) }
+    public func write(uri: String, value: Value, cas: UInt64? = nil, timeout: Seconds? = nil) async throws -> Change {
+        try await run { try await $0.write(uri: uri, value: value, cas: cas, timeout: timeout) }
     }
 
     /// Encodes `value` and writes it as a new version.
     @discardableResult
-    public func write(uri: String, value: some Encodable & Sendable, timeout: Seconds? = nil) async throws -> Change {
-        try await write(uri: uri, value: Value(encoding: value), timeout: timeout)
-    }
-
-    /// Writes only if the secret's latest version is `cas`, where 0 means never written. Otherwise fails with
-    /// `CAS_CONFLICT`.
-    @discardableResult
-    public func write(uri: String, value: Value, cas: UInt64, timeout: Seconds? = nil) async throws -> Change {
-        try await run { try await writeWithCas(client: $0, uri: uri, value: value, cas: cas, timeout: timeout) }
-    }
-
-    /// Encodes `value`, and writes it only if the secret's latest version is `cas`.
-    @discardableResult
     public func write(
-        uri: String, value: some Encodable & Sendable, cas: UInt64, timeout: Seconds? = nil
+        uri: String, value: some Encodable & Sendable, cas: UInt64? = nil, timeout: Seconds? = nil
     ) async throws -> Change {
         try await write(uri: uri, value: Value(encoding: value), cas: cas, timeout: timeout)
     }
 
-    /// Replaces a value. Fails with `CAS_CONFLICT` if another writer changed the secret concurrently. With
-    /// `mustExist`, a missing key isn't created.
+    /// Replaces a value. Fails with `CAS_CONFLICT` if another writer changed the secret concurrently.
+    ///
+    /// The value must exist and keep its shape, unless `mustExist` is `false`. A Secrets API checks neither, and there
+    /// `true` fails with `NOT_SUPPORTED`.
     @discardableResult
     public func rotate(
-        uri: String, value: Value, mustExist: Bool = false, timeout: Seconds? = nil
+        uri: String, value: Value, mustExist: Bool? = nil, timeout: Seconds? = nil
     ) async throws -> Change {
         try await run { try await $0.rotate(uri: uri, value: value, mustExist: mustExist, timeout: timeout) }
     }
@@ -62,44 +47,32 @@ extension Client {
     /// Encodes `value` and rotates to it.
     @discardableResult
     public func rotate(
-        uri: String, value: some Encodable & Sendable, mustExist: Bool = false, timeout: Seconds? = nil
+        uri: String, value: some Encodable & Sendable, mustExist: Bool? = nil, timeout: Seconds? = nil
     ) async throws -> Change {
         try await rotate(uri: uri, value: Value(encoding: value), mustExist: mustExist, timeout: timeout)
     }
 
-    /// Merges `changes` into the latest version: `.null` removes a key, and other keys are kept.
+    /// Merges `changes` into the latest version: `.null` removes a key, and other keys are kept. With `cas`, such as
+    /// the version that a form shows, it fails with `CAS_CONFLICT` unless that is the secret's latest version.
     @discardableResult
-    public func patch(uri: String, changes: Value, timeout: Seconds? = nil) async throws -> Change {
-        try await run { try await $0.patch(uri: uri, changes: changes, timeout: timeout) }
-    }
-
-    /// Patches only if the secret's latest version is `cas`, such as the one that a form shows. Otherwise fails with
-    /// `CAS_CONFLICT`.
-    @discardableResult
-    public func patch(uri: String, changes: Value, cas: UInt64, timeout: Seconds? = nil) async throws -> Change {
-        try await run { try await patchWithCas(client: $0, uri: uri, changes: changes, cas: cas, timeout: timeout) }
+    public func patch(uri: String, changes: Value, cas: UInt64? = nil, timeout: Seconds? = nil) async throws -> Change {
+        try await run { try await $0.patch(uri: uri, changes: changes, cas: cas, timeout: timeout) }
     }
 
     /// Prepares a rotation to `value`, or to `length` random characters from `alphabet` (default: letters and digits).
     /// To resume a rotation, pass its `operationId` and the same arguments as before.
+    ///
+    /// The old value must exist, and `value` must keep its shape, unless `mustExist` is `false`.
+    ///
+    /// With `ifOlderThan`, it runs only if the last rotation is at least that old, so that any number of processes can
+    /// call it from a timer. Otherwise, its result has `oldVersion == newVersion`.
     public func rotation(
-        value: Value? = nil, length: UInt32 = 32, alphabet: String? = nil, mustExist: Bool = false,
-        operationId: String? = nil
+        value: Value? = nil, length: UInt32 = 32, alphabet: String? = nil, mustExist: Bool? = nil,
+        operationId: String? = nil, ifOlderThan: Seconds? = nil
     ) throws -> Rotation {
         try generated.rotation(
-            value: value, length: length, alphabet: alphabet, mustExist: mustExist, operationId: operationId)
-    }
-
-    /// Prepares a rotation that runs only if the last one is at least `ifOlderThan` old, so that any number of
-    /// processes can call it from a timer. Otherwise, its result has `oldVersion == newVersion`.
-    public func rotation(
-        value: Value? = nil, length: UInt32 = 32, alphabet: String? = nil, mustExist: Bool = false,
-        operationId: String? = nil, ifOlderThan: Seconds?
-    ) throws -> Rotation {
-        let prepared = try rotation(
-            value: value, length: length, alphabet: alphabet, mustExist: mustExist, operationId: operationId)
-        guard let ifOlderThan else { return prepared }
-        return try scheduledRotation(rotation: prepared, period: ifOlderThan)
+            value: value, length: length, alphabet: alphabet, mustExist: mustExist, operationId: operationId,
+            ifOlderThan: ifOlderThan)
     }
 
     /// Runs a rotation. It creates exactly one new version, no matter how often it is interrupted and resumed.
@@ -110,7 +83,7 @@ extension Client {
 
     /// Lists the rotated secrets and keys under `prefix`, with their age and state. It reads no value.
     public func rotationStatus(prefix: String, timeout: Seconds? = nil) async throws -> [RotationStatus] {
-        try await run { try await rotationStatusOf(client: $0, prefix: prefix, timeout: timeout) }
+        try await run { try await $0.rotationStatus(prefix: prefix, timeout: timeout) }
     }
 
     /// Soft-deletes the latest version, or the one selected by `?version=`. `undelete` restores it.
@@ -176,6 +149,7 @@ extension Client {
     }
 
     /// Copies like `copy`, then soft-deletes the copied versions at the source.
+    /// With `allVersions`, it fails after the copy and keeps the source if the destination has dropped a version.
     @discardableResult
     public func move(
         fromUri: String, toUri: String, overwrite: Bool = false, allVersions: Bool = false, timeout: Seconds? = nil

@@ -8,16 +8,9 @@ public struct Kv2: Sendable {
     let mount: String
 
     /// Reads the given version of a secret, by default the latest. Fails with `STALE_READ` if the latest version is
-    /// older than `minVersion`.
+    /// older than `minVersion`. With `strong`, the leader proves that the result is current.
     public func read(
-        path: String, version: UInt64? = nil, minVersion: UInt64? = nil, timeout: Seconds? = nil
-    ) async throws -> Secret {
-        try await read(path: path, version: version, minVersion: minVersion, strong: false, timeout: timeout)
-    }
-
-    /// Reads like the other overload. With `strong`, the leader proves that the result is current.
-    public func read(
-        path: String, version: UInt64? = nil, minVersion: UInt64? = nil, strong: Bool, timeout: Seconds? = nil
+        path: String, version: UInt64? = nil, minVersion: UInt64? = nil, strong: Bool = false, timeout: Seconds? = nil
     ) async throws -> Secret {
         try await run {
             try await $0.read(path: path, version: version, minVersion: minVersion, timeout: timeout, strong: strong)
@@ -69,14 +62,9 @@ public struct Kv2: Sendable {
         try await run { try await $0.destroy(path: path, versions: versions, timeout: timeout) }
     }
 
-    /// Permanently deletes a secret with all its versions and metadata.
+    /// Permanently deletes a secret with all its versions and metadata, and any value that a failed rotation staged.
     public func destroySecret(path: String, timeout: Seconds? = nil) async throws {
         try await run { try await $0.destroySecret(path: path, timeout: timeout) }
-    }
-
-    /// The earlier name of `destroySecret`. It deletes the whole secret, not one key.
-    public func deleteKey(path: String, timeout: Seconds? = nil) async throws {
-        try await run { try await $0.deleteKey(path: path, timeout: timeout) }
     }
 
     /// Lists the versions of a secret, oldest first, without their data.

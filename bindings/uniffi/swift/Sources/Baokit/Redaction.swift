@@ -23,6 +23,13 @@ extension Metadata: CustomReflectable {
     }
 }
 
+// An `http` device's options may hold a credential. This type has no generated description, so `print` uses the mirror.
+extension AuditDevice: CustomReflectable {
+    public var customMirror: Mirror {
+        Mirror(self, children: ["kind": kind, "description": description], displayStyle: .struct)
+    }
+}
+
 extension HttpHeader: CustomReflectable {
     public var customMirror: Mirror { Mirror(self, children: ["name": name]) }
 }
@@ -42,8 +49,8 @@ extension Secret: CustomStringConvertible {
 extension SecretValue: CustomStringConvertible {
     public var description: String {
         // A subclass is a test double, which has no handle to pass to Rust.
-        let placeholder = type(of: self) == SecretValue.self ? placeholderOf(value: self) : "[redacted]"
-        return "SecretValue(\(placeholder))"
+        let content = type(of: self) == SecretValue.self ? placeholder() : "[redacted]"
+        return "SecretValue(\(content))"
     }
 }
 

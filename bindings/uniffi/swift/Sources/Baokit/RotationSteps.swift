@@ -40,8 +40,8 @@ extension Client {
     ) async throws -> Rotated {
         let create = (steps as? any CreatingRotationSteps).map(CreateAdapter.init)
         return try await run {
-            try await rotateWithSteps(
-                client: $0, uri: uri, rotation: rotation, steps: StepsAdapter(steps), create: create, timeout: timeout)
+            try await $0.rotateApplied(
+                uri: uri, rotation: rotation, steps: StepsAdapter(steps), timeout: timeout, create: create)
         }
     }
 }

@@ -108,7 +108,8 @@ impl<'a> Snapshot<'a> {
     /// Removes all versions and the metadata. OpenBao has no check-and-set for that: a write after the recheck is lost.
     pub async fn purge(&self) -> Result<()> {
         self.recheck().await?;
-        Ok(self.mount().destroy_secret(&self.uri.path()).await?)
+        // The command refuses a secret that has a stage, so it needs no request for one.
+        Ok(self.client.kv2_destroy_without_stage(self.uri.mount_wire(), self.uri.path_wire()).await?)
     }
 
     /// Fails if the secret was written, deleted, recreated or reconfigured since it was read.

@@ -288,7 +288,7 @@ impl<H: Host> OpenBaoStore<H> {
             let value = serde_json::to_value(Document { writer: writer.clone(), ..next });
             let value = SecretValue::from(value.map_err(|_| store_error("an entry can't be serialised as JSON"))?);
             let (mount, below) = self.locate(path);
-            let written = self.client.kv2_write(mount, below, &value, Some(version)).await;
+            let written = self.client.kv2_write_document(mount, below, &value, version).await;
             if may_be_missing_mount(&written) && self.finds_other_mount(mount).await {
                 continue;
             }

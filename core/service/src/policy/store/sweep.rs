@@ -89,7 +89,7 @@ async fn succeeds_in_time(host: &impl Host, work: impl Future<Output = Result<()
 
 async fn delete<H: Host>(client: &Client<H>, mount: &str, paths: &[String]) -> Result<()> {
     for path in paths {
-        client.kv2_delete_key(mount, path).await?;
+        client.kv2_destroy_without_stage(mount, path).await?;
     }
     Ok(())
 }

@@ -33,7 +33,7 @@ fn subscriber_with_an_id_that_was_never_issued_misses_no_event() {
     service.send(&TestRequest::value(APP));
     let audit = service.api.enforcer().audit();
     let id = format!("{}-99", service.event()["source_id"].as_str().unwrap());
-    assert_eq!(audit.subscribe(Some(&id)).try_next().map(|delivery| delivery.recorded.sequence), Some(1));
+    assert_eq!(audit.subscribe(Some(&id)).try_next().map(|delivery| delivery.event.sequence), Some(1));
 }
 
 #[test]

@@ -14,8 +14,10 @@ pub fn check_response(document: &Value, req: &TestRequest, response: &TestRespon
             assert!(matches!(status, 404 | 405), "{} {} is not described", req.method, req.path);
             &serde_json::json!({"$ref": "#/components/schemas/Error"})
         }
-        (_, 200) => &operation["responses"]["200"]["content"][kind]["schema"],
-        _ => &operation["responses"]["default"]["content"][kind]["schema"],
+        (_, status) => {
+            let responses = &operation["responses"];
+            &responses.get(status.to_string()).unwrap_or(&responses["default"])["content"][kind]["schema"]
+        }
     };
     assert!(!schema.is_null(), "{kind} is not described for {} {}", req.method, req.path);
     if let Err(reason) = check(document, schema, &response.body) {

@@ -33,6 +33,7 @@ use crate::secret::{Secret, SecretValue};
 /// }
 /// # baokit_core_testing::run(async {
 /// # let client = baokit_core_testing::server();
+/// # client.write("openbao+kv2://secret/database#password", "old").await?;
 /// client.rotate_applied("openbao+kv2://secret/database#password", &client.rotation(), &Database).await?;
 /// # Ok(())
 /// # });
@@ -58,6 +59,9 @@ pub trait Apply {
 
     /// Returns the whole new secret, for example with the other of two users, or with a key that a provider issues. It
     /// runs under the lease, and only if the URI has no `#key` and the rotation has neither a value nor `make`.
+    ///
+    /// The result is stored as it is: it isn't merged with `old`, and its shape isn't checked. So return every key that
+    /// applications need, and let [`test`](Self::test) reject a wrong result.
     ///
     /// If the process stops before the result is staged, this runs again, and an issued key is orphaned. So first revoke
     /// the keys that this job has issued, except that of `old`. If `old` is missing or doesn't work, revoke nothing.

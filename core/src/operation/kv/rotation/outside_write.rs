@@ -4,7 +4,7 @@
 //! can lock an account, so one job claims the test with `metadata_cas`, and all jobs share its result.
 //!
 //! A failure never causes a rotation: with alternating users, that could disable the user that is in use. So the result
-//! has its own metadata key. In the rotation record, a failure would make the jobs of 0.7 rotate.
+//! has its own metadata key: a failure in the rotation record would start a recovery.
 
 use std::collections::BTreeMap;
 

@@ -14,6 +14,8 @@
 //! | 7 | P passes or never existed, or S was undone | supersede S |
 //! | 8 | Neither passes | stop |
 //!
+//! In row 5, a whole secret S also gets the keys that another writer has added since it was staged.
+//!
 //! A failed test proves little, since the target may be down. It can also take the whole deadline, or lock an account.
 //! So a value is tested only if the decision depends on it, and the usual recoveries test no wrong password.
 

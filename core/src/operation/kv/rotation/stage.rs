@@ -1,7 +1,7 @@
 //! The stage: a secret at `PATH.baokit-stage`, with the values that a target may have but that aren't published.
 //!
-//! All keys of a secret share it. Its top level is the newest value, which is all that versions before 0.7 read. The
-//! list `carried` has the others, until their key publishes a value.
+//! All keys of a secret share it. Its top level is the newest value. The list `carried` has the others, until their key
+//! publishes a value.
 
 use serde_json::{Map, Value};
 
@@ -22,7 +22,7 @@ pub(super) const STAGE_SUFFIX: &str = ".baokit-stage";
 /// The maximum number of staged values of all keys.
 const MAX_VALUES: usize = 32;
 
-/// A staged value. Versions before 0.7 stored only `op` and `value`.
+/// A staged value. A stored one may have only `op` and `value`.
 #[derive(Clone)]
 pub(super) struct Staged {
     /// The operation ID of its rotation.

@@ -64,7 +64,7 @@ impl Writer {
     async fn write(&self) -> baokit::Result<u64> {
         let uri = format!("openbao+kv2://{MOUNT}/{}#user", self.path);
         let change = match self.op {
-            Op::Rotate => self.client.rotate(uri, "new").await,
+            Op::Rotate => self.client.rotate_or_create(uri, "new").await,
             Op::Patch => self.client.patch(uri, "new").await,
             _ => self.client.write(uri, "new").await,
         };

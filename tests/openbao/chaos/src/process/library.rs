@@ -26,7 +26,7 @@ pub(super) async fn call(client: &Client, call: &Call) -> Result<Reply> {
         }
         Op::Cas => Reply::wrote(client.kv2(MOUNT).write(call.path(), value).cas(call.version).await?.version()),
         Op::Put | Op::Write => Reply::wrote(client.write(uri, value).await?.new_version),
-        Op::Rotate => Reply::wrote(client.rotate(uri, value).await?.new_version),
+        Op::Rotate => Reply::wrote(client.rotate_or_create(uri, value).await?.new_version),
         Op::Patch => Reply::wrote(client.patch(uri, value).await?.new_version),
         Op::Delete => client.delete(uri).await.map(|()| Reply::default())?,
         Op::Undelete => client.undelete(uri, &[call.version]).await.map(|()| Reply::default())?,

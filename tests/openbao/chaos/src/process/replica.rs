@@ -47,6 +47,9 @@ impl Replica {
             .env_clear()
             .envs(&variables.0)
             .env("BIND", "127.0.0.1:0")
+            .env("SECRETS_API_REQUIRE_AUTH", "false")
+            // The scenarios stall the machine, which must not fail requests for a slow audit file.
+            .env("AUDIT_REQUIRED", "false")
             .env("AUDIT_FILE", log.with_extension("audit"));
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(fs::File::create(&log).map_err(failed)?);
         let mut child = command.kill_on_drop(true).spawn().map_err(failed)?;

@@ -132,7 +132,7 @@ async fn provider_outage(server: AnyServer) {
     set_up_jwt(&admin, &signer).await;
     put(&admin, "auth/jwt/config", json!({"jwks_url": keys})).await;
     is_down.store(true, Ordering::Relaxed);
-    let settings = || builder(server.url()).deadline(Duration::from_secs(4));
+    let settings = || builder(server.url()).timeout(Duration::from_secs(4));
     let client = settings().jwt("ci", signer.jwt(json!({"sub": "job", "aud": "openbao"}))).build().unwrap();
     assert_error(client.read(URI).await, Code::ServerError, &["keys of the JWT's issuer"]);
 

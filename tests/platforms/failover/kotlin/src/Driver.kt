@@ -34,7 +34,7 @@ private suspend fun Client.execute(operation: String, path: String, value: Strin
     return when (operation) {
         "read" -> read(uri).use { "${it.version} ${it.exposeString()}" }
         "write" -> write(uri, value).newVersion
-        "rotate" -> rotate(uri, value).newVersion
+        "rotate" -> rotate(uri, value, mustExist = false).newVersion
         "put" -> kv2("secret").write(path, mapOf("v" to value)).version
         else -> request(operation, path, mapOf("v" to value).takeIf { value != "-" })
     }

@@ -27,7 +27,7 @@ func execute(_ operation: String, path: String, value: String, on client: Client
         let secret = try await client.read(uri: uri)
         return "\(secret.version()) \(try secret.exposeString())"
     case "write": return "\(try await client.write(uri: uri, value: value).newVersion)"
-    case "rotate": return "\(try await client.rotate(uri: uri, value: value).newVersion)"
+    case "rotate": return "\(try await client.rotate(uri: uri, value: value, mustExist: false).newVersion)"
     case "put": return "\(try await client.kv2(mount: "secret").write(path: path, data: body).version)"
     default: return "\(try await client.request(method: operation, path: path, body: value == "-" ? nil : body))"
     }

@@ -112,7 +112,7 @@ class JavaEnginesTest {
             @Override
             public void undo(Secret oldSecret, SecretValue newSecret) {}
         };
-        var monthly = client.rotation().ifOlderThan(30, TimeUnit.DAYS);
+        var monthly = client.rotation(null, null, /* mustExist */ false).ifOlderThan(30, TimeUnit.DAYS);
         assertEquals(1, client.rotateApplied(uri, monthly, steps).getNewVersion());
         assertEquals(1, client.rotateApplied(uri, monthly, steps).getOldVersion());
         assertEquals(1, client.versions(uri).getCurrentVersion());
@@ -126,6 +126,9 @@ class JavaEnginesTest {
     void generatedRotationHasTheGivenLengthAndAlphabet() throws Exception {
         start("BAOKIT_DEVSERVER");
         String uri = "openbao+kv2://secret/generated#token";
+        var missing = assertThrows(BaokitException.class, () -> client.rotateWith(uri, client.generatedRotation(40)));
+        assertEquals("SECRET_NOT_FOUND", missing.getCode());
+        client.rotateWith(uri, client.generatedRotation(20, null, null, /* mustExist */ false));
         client.rotateWith(uri, client.generatedRotation(40));
         assertTrue(client.read(uri).exposeString().matches("[A-Za-z0-9]{40}"));
 
@@ -133,7 +136,7 @@ class JavaEnginesTest {
         client.rotateWith(uri, digits);
         assertTrue(client.read(uri).exposeString().matches("[0-9]{25}"));
         var resumed = client.generatedRotation(25, "0123456789", digits.getOperationId());
-        assertEquals(2, client.rotateWith(uri, resumed).getNewVersion());
+        assertEquals(3, client.rotateWith(uri, resumed).getNewVersion());
         assertThrows(BadValueException.class, () -> client.generatedRotation(-1));
     }
 
@@ -184,7 +187,7 @@ class JavaEnginesTest {
 
     private void checkEncryption() throws Exception {
         client.request("POST", "transit/keys/orders", Map.of("derived", true));
-        BlockingTransit key = client.transit(ORDERS, "tenant".getBytes(UTF_8));
+        BlockingTransit key = client.transit(ORDERS, "tenant".getBytes(UTF_8), null);
         try (Plaintext plaintext = key.decrypt(key.rewrap(key.encrypt(DATA)))) {
             assertArrayEquals(DATA, plaintext.expose());
             assertEquals("Plaintext([redacted])", plaintext.toString());
@@ -205,7 +208,7 @@ class JavaEnginesTest {
     }
 
     private void checkDataKeys() throws Exception {
-        BlockingTransit key = client.transit(ORDERS, DATA);
+        BlockingTransit key = client.transit(ORDERS, DATA, null);
         try (DataKey dataKey = key.dataKey()) {
             assertEquals(32, dataKey.getPlaintext().expose().length);
             assertArrayEquals(dataKey.getPlaintext().expose(), key.decrypt(dataKey.getCiphertext()).expose());

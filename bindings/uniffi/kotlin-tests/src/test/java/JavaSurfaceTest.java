@@ -46,7 +46,7 @@ class JavaSurfaceTest {
 
     private static void assertUsable(Class<?> type) {
         Stream<String> unusable = methods(type)
-                .map(method -> method.toGenericString().replace("Results$", "").replace("Map$", "").replace("ffi.Names", ""))
+                .map(method -> method.toGenericString().replace("Results$", "").replace("Map$", ""))
                 .filter(signature -> signature.matches(".*(-|\\$|kotlin|\\.ffi\\.).*"));
         assertEquals(List.of(), unusable.toList());
     }

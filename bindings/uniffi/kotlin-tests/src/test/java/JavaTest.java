@@ -73,12 +73,23 @@ class JavaTest {
     }
 
     @Test
+    void rotationCreatesAKeyOnlyIfMustExistIsFalse() throws Exception {
+        client.write(URI, Map.of("token", "old"));
+        String typo = URI + "#tokn";
+        assertEquals("FRAGMENT_NOT_FOUND", assertThrows(BaokitException.class, () -> client.rotate(typo, "new")).getCode());
+        assertEquals("FRAGMENT_NOT_FOUND", assertThrows(BaokitException.class, () -> client.rotate(typo, "new", true)).getCode());
+        var length = assertThrows(BaokitException.class, () -> client.rotateWith(URI + "#token", client.rotation(40)));
+        assertEquals("INVALID_VALUE", length.getCode());
+        assertEquals(2, client.rotate(typo, "new", false).getNewVersion());
+    }
+
+    @Test
     void secretIsWrittenReadAndRotated() throws Exception {
         Results.Change first = client.write(URI, Map.of("token", "old", "port", 5432));
         assertEquals(0, first.getOldVersion());
         assertEquals(2, client.rotate(URI + "#token", "new").getNewVersion());
         assertEquals(3, client.patch(URI, Map.of("user", "app")).getNewVersion());
-        try (Secret secret = client.read(URI, 3)) {
+        try (Secret secret = client.readAtLeast(URI, 3)) {
             assertEquals(3, secret.getVersion());
             assertEquals(Map.of("token", "new", "port", 5432L, "user", "app"), secret.expose());
         }
@@ -94,7 +105,6 @@ class JavaTest {
         client.write(URI + "#token", "two");
         assertEquals("two", client.readAtLeast(URI + "#token", 1).exposeString());
         assertEquals(2, client.unchecked().readAtLeast(URI, 2).getVersion());
-        assertEquals("two", client.read(URI + "#token", 1).exposeString());
         assertEquals("one", client.read(URI + "?version=1#token").exposeString());
         assertEquals("STALE_READ", assertThrows(BaokitException.class, () -> client.readAtLeast(URI, 3)).getCode());
         assertEquals("INVALID_VERSION", assertThrows(BadValueException.class, () -> client.readAtLeast(URI, -1)).getCode());

@@ -112,13 +112,13 @@ class JavaValuesTest {
     }
 
     private void assertStored(String json, Object value) throws Exception {
-        client.rotate(URI, value);
+        client.rotate(URI, value, /* mustExist */ false);
         assertEquals(json, JACKSON_2.writeValueAsString(client.read(URI).expose()));
     }
 
     private void assertRejected(Object... values) throws Exception {
         for (Object value : values) {
-            var error = assertThrows(BadValueException.class, () -> client.rotate(URI, value), value.getClass().getName());
+            var error = assertThrows(BadValueException.class, () -> client.rotate(URI, value, false), value.getClass().getName());
             assertEquals("INVALID_VALUE", error.getCode());
             assertFalse(error.getMessage().contains(MARKER));
         }

@@ -155,7 +155,8 @@ class BadInputTest {
 
     @Test
     fun `the native half has a guard of its own, which Swift needs`() {
-        val client = org.baokit.ffi.Client(url = NOBODY, token = "t", allowedMounts = listOf("secret"), timeout = 0.5)
+        val env = mapOf("OPENBAO_URL" to NOBODY, "OPENBAO_TOKEN" to "t", "TENANT_ALLOWED_MOUNTS" to "secret", "OPENBAO_TIMEOUT" to "0.5")
+        val client = org.baokit.ffi.Client.fromEnv(env)
         val value = (1..1_000).fold(org.baokit.ffi.Value.Null as org.baokit.ffi.Value) { value, _ ->
             org.baokit.ffi.Value.Array(listOf(value))
         }

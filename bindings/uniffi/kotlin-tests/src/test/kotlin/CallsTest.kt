@@ -1,14 +1,11 @@
-// Raw requests, the cache, token callbacks, revocation on close, warnings and binary compatibility.
+// Raw requests, the cache, token callbacks, revocation on close and warnings.
 
 import kotlinx.coroutines.delay
 import kotlinx.coroutines.runBlocking
 import org.baokit.BaokitException
-import org.baokit.BlockingClient
 import org.baokit.Client
-import org.baokit.Kv2
 import org.baokit.SecretPrefix
 import org.baokit.SecretUri
-import org.baokit.Transport
 import org.junit.jupiter.api.Assertions.assertEquals
 import org.junit.jupiter.api.Assertions.assertFalse
 import org.junit.jupiter.api.Assertions.assertSame
@@ -120,61 +117,22 @@ class CallsTest {
     }
 
     @Test
-    fun `formatted secret and length as a value log warnings`() = withClient { client, _ ->
+    fun `formatted secret and length as a value are refused`() = withClient { client, _ ->
         client.write("$URI#password", "canary")
         val secret = client.read("$URI#password")
-        val warnings = warningsOf {
-            client.write("$URI#url", "postgres://app:$secret@db")
-            client.rotateWith("$URI#password", client.rotation(40))
-        }
-        assertEquals(listOf("REDACTED_TEXT_WRITTEN", "ROTATED_TO_UNLIKELY_VALUE"), warnings.map { it.substringBefore(":") })
+        assertEquals("INVALID_VALUE", codeOf { client.write("$URI#url", "postgres://app:$secret@db") })
+        assertEquals("INVALID_VALUE", codeOf { client.rotateWith("$URI#password", client.rotation(40)) })
+        assertEquals(1UL, client.versions(URI).currentVersion)
     }
 
     @Test
-    fun `released JVM signatures still exist`() {
-        fun signatures(type: Class<*>) = type.methods.map { method ->
-            "${method.name}(${method.parameterTypes.joinToString { it.simpleName }})"
-        }
-        val ofClient = setOf(
-            "read(String, Continuation)",
-            "read-l4TnP14(String, ULong, Duration, Continuation)",
-            "read-l4TnP14\$default(Client, String, ULong, Duration, Continuation, int, Object)",
-            "write(String, Object, Continuation)",
-            "rotate(String, Object, Continuation)",
-            "delete(String, Continuation)",
-            "versions(String, Continuation)",
-            "lookupSelf(Continuation)",
-            "request(String, String, Object, Continuation)",
-            "request\$default(Client, String, String, Object, Continuation, int, Object)",
-            "renewSelf-S8_Dj7E(ULong, Continuation)",
-            "renewSelf-S8_Dj7E\$default(Client, ULong, Continuation, int, Object)",
-        )
-        val ofKv2 = setOf(
-            "read-trFcsSw(String, ULong, Continuation)",
-            "read-trFcsSw\$default(Kv2, String, ULong, Continuation, int, Object)",
-            "read-NxaYnMo(String, ULong, ULong, Duration, Continuation)",
-            "read-NxaYnMo\$default(Kv2, String, ULong, ULong, Duration, Continuation, int, Object)",
-            "write-hD4c688(String, Object, ULong, Continuation)",
-            "write-hD4c688\$default(Kv2, String, Object, ULong, Continuation, int, Object)",
-            "delete(String, List, Continuation)",
-            "delete\$default(Kv2, String, List, Continuation, int, Object)",
-            "versions(String, Continuation)",
-        )
-        val ofCompanion = setOf(
-            "fromEnv(Map, String)",
-            "fromEnv\$default(Companion, Map, String, int, Object)",
-            "fromEnv(Map, String, boolean, Function1)",
-            "fromEnv\$default(Companion, Map, String, boolean, Function1, int, Object)",
-        )
-        assertEquals(emptySet<String>(), ofClient - signatures(Client::class.java))
-        assertEquals(emptySet<String>(), ofKv2 - signatures(Kv2::class.java))
-        assertEquals(emptySet<String>(), ofCompanion - signatures(Client.Companion::class.java))
-        assertTrue("read\$default(BlockingClient, String, long, int, Object)" in signatures(BlockingClient::class.java))
-        assertTrue(signatures(Class.forName("org.baokit.ffi.SysInterface")).any { it.matches(Regex("health.*default.*")) })
-        // 18 and 35 settings, and 36 and 37 with `transport`, plus the parameters that the compiler adds for default arguments.
-        val (newer, older) = Client::class.java.constructors.partition { Transport::class.java in it.parameterTypes }
-        assertEquals(emptySet<Int>(), setOf(19, 20, 36, 38) - older.map { it.parameterCount })
-        assertEquals(emptySet<Int>(), setOf(37, 39, 38, 40) - newer.map { it.parameterCount })
+    fun `rotation creates a key only if mustExist is false`() = withClient { client, _ ->
+        client.write("$URI#password", "one")
+        assertEquals("FRAGMENT_NOT_FOUND", codeOf { client.rotate("$URI#pasword", "two") })
+        assertEquals("FRAGMENT_NOT_FOUND", codeOf { client.rotate("$URI#pasword", "two", mustExist = true) })
+        assertEquals("FRAGMENT_NOT_FOUND", codeOf { client.rotateWith("$URI#pasword") })
+        assertEquals(2UL, client.rotate("$URI#user", "app", mustExist = false).newVersion)
+        assertEquals(3UL, client.rotateWith("$URI#token", client.rotation(mustExist = false)).newVersion)
     }
 
     @Test
@@ -182,7 +140,7 @@ class CallsTest {
         val warnings = warningsOf {
             val bundle = mapOf("SSL_CERT_FILE" to "/absent/ca.pem", "VAULT_MAX_RETRIES" to "3")
             Client.fromEnv(mapOf("OPENBAO_URL" to url, "OPENBAO_TOKEN" to "root") + bundle).close()
-            client.rotate("$URI#pasword", "one")
+            client.rotate("$URI#pasword", "one", mustExist = false)
         }
         for (word in listOf("VAULT_MAX_RETRIES", "SSL_CERT_FILE /absent/ca.pem", "ROTATION_CREATED")) {
             assertTrue(warnings.any { word in it }) { "$word: $warnings" }
@@ -196,6 +154,15 @@ class CallsTest {
         assertEquals("session", Client(url = url, token = "t", consistency = "session").use { it.settings["consistency"] })
         val error = runCatching { Client.viaSecretsApi(url, options = mapOf("consistency" to "session")) { "t" } }
         assertEquals("INVALID_SETTING", (error.exceptionOrNull() as BaokitException).code)
+    }
+
+    @Test
+    fun `a Secrets API client rejects mounts that are set twice`() {
+        val options = mapOf("allowed_mounts" to "other")
+        val error = assertThrows(BaokitException::class.java) {
+            Client.viaSecretsApi("https://127.0.0.1:1", allowedMounts = listOf("secret"), options = options) { "t" }
+        }
+        assertEquals("INVALID_SETTING" to "allowed_mounts", error.code to error.subject)
     }
 
     @Test

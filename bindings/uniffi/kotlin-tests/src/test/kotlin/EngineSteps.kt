@@ -106,7 +106,8 @@ internal class EngineSteps(private val client: Client) {
         val recorded = RecordedSteps(step.strings("failing"))
         val created = (plain(step["created"]) as Map<*, *>?)?.mapKeys { "${it.key}" }
         val steps = if (created == null) recorded else recorded.creating(created)
-        val rotation = client.rotation(plain(step["value"]), ifOlderThan = step.duration("if_older_than"))
+        val period = step.duration("if_older_than")
+        val rotation = client.rotation(plain(step["value"]), mustExist = step.flag("must_exist"), ifOlderThan = period)
         val outcome = try {
             val rotated = client.rotateApplied(step.text("uri")!!, rotation, steps)
             mapOf("old_version" to rotated.oldVersion.toLong(), "new_version" to rotated.newVersion.toLong())
@@ -116,6 +117,9 @@ internal class EngineSteps(private val client: Client) {
         return outcome + ("calls" to recorded.calls)
     }
 }
+
+/** Returns a boolean field, or null if the step doesn't set it. */
+internal fun JsonNode.flag(name: String): Boolean? = get(name)?.takeIf { it.isBoolean }?.booleanValue()
 
 /** Records each step, and fails those in [failing] with a message that quotes the new secret. */
 internal class RecordedSteps(private val failing: List<String>) : RotationSteps {

@@ -141,6 +141,7 @@ class KeptTest {
 
     @Test
     fun `exception of a step is the cause and is not quoted`() = withClient { client, _ ->
+        client.write(URI, "old")
         val failure = runCatching { client.rotateApplied(URI, client.rotation("hunter2"), RecordedSteps(listOf("test"))) }
         val error = assertInstanceOf(BaokitException::class.java, failure.exceptionOrNull())
         assertEquals("ROTATION_FAILED", error.code)
@@ -150,6 +151,7 @@ class KeptTest {
 
     @Test
     fun `steps that format their argument fail`() = withClient { client, _ ->
+        client.write(URI, "old")
         var password = ""
         val steps = object : RotationSteps by RecordedSteps(emptyList()) {
             override suspend fun apply(old: Secret?, new: SecretValue) {
@@ -166,6 +168,7 @@ class KeptTest {
 
     @Test
     fun `test may log its argument even after closing it`() = withClient { client, _ ->
+        client.write(URI, "old")
         val steps = object : RotationSteps by RecordedSteps(emptyList()) {
             override suspend fun test(new: SecretValue) {
                 new.use { check("[redacted]-" in "$it") }
@@ -186,6 +189,7 @@ class KeptTest {
 
     @Test
     fun `bad period and bad result of create are rejected`() = withClient { client, _ ->
+        client.write(URI, "old")
         assertEquals("INVALID_VALUE", codeOf { client.rotation(ifOlderThan = (-1).seconds) })
         for (bad in listOf(File("hunter2"), Double.NaN)) {
             val steps = RecordedSteps(emptyList()).creating(mapOf("password" to "hunter2", "bad" to bad))
@@ -198,6 +202,7 @@ class KeptTest {
 
     @Test
     fun `cancelled rotation cancels its step and can be resumed`() = withClient { client, _ ->
+        client.write(URI, "old")
         val (started, cancelled) = CompletableDeferred<Unit>() to CompletableDeferred<Unit>()
         val hanging = object : RotationSteps by RecordedSteps(emptyList()) {
             override suspend fun test(new: SecretValue): Unit = try {

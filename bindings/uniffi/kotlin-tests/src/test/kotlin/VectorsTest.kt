@@ -27,6 +27,7 @@ import org.junit.jupiter.api.Timeout
 /** What this face has, so that a need that is new is skipped, which fails the test (tests/vectors/README.md). */
 private val HAS = setOf(
     "prefix", "ref", "provider", "expose_text", "files", "verify_tls", "tenant_code", "connect_errors", "token_calls",
+    "verify_errors",
 )
 
 private val json = ObjectMapper()
@@ -118,15 +119,9 @@ private suspend fun call(client: Client, engines: EngineSteps, step: JsonNode): 
     return when (step["op"].asText()) {
         "read" -> client.read(uri(), strong = step["strong"].asBoolean()).use(::secret)
         "read_text" -> client.read(uri()).use { mapOf("value" to it.exposeString()) }
-        "write" -> when (val cas = step.number("cas")) {
-            null -> change(client.write(uri(), plain(step["value"])))
-            else -> change(client.write(uri(), plain(step["value"]), cas))
-        }
-        "patch" -> when (val cas = step.number("cas")) {
-            null -> change(client.patch(uri(), plain(step["value"])))
-            else -> change(client.patch(uri(), plain(step["value"]), cas))
-        }
-        "rotate" -> change(client.rotate(uri(), plain(step["value"]), mustExist = step["must_exist"].asBoolean()))
+        "write" -> change(client.write(uri(), plain(step["value"]), step.number("cas")))
+        "patch" -> change(client.patch(uri(), plain(step["value"]), step.number("cas")))
+        "rotate" -> change(client.rotate(uri(), plain(step["value"]), mustExist = step.flag("must_exist")))
         "delete" -> client.delete(uri()).let { emptyMap<String, Any>() }
         "versions" -> versions(client.versions(uri()))
         "kv2_read" -> kv2().read(path(), step.number("version"), strong = step["strong"].asBoolean()).use(::secret)
@@ -145,6 +140,8 @@ private suspend fun call(client: Client, engines: EngineSteps, step: JsonNode): 
         ).use { mapOf("status" to it.status, "headers" to it.headers, "value" to forJson(it.expose())) }
         "escape" -> mapOf("value" to escape(step.text("name")!!))
         "revoke_self" -> client.revokeSelf().let { emptyMap<String, Any>() }
+        "kv2_destroy_secret" -> kv2().destroySecret(path()).let { emptyMap<String, Any>() }
+        "move_all" -> client.move(uri(), step.text("to")!!, allVersions = true).let { emptyMap<String, Any>() }
         "kv2_versions" -> versions(kv2().versions(path()))
         "request" -> client.request(step.text("method")!!, path(), plain(step["body"])).use { mapOf("value" to forJson(it.expose())) }
         "lookup_self" -> client.lookupSelf().let {

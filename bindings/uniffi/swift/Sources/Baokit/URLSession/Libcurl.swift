@@ -6,10 +6,7 @@
     import FoundationNetworking
 
     enum Libcurl {
-        static func session(configuration: URLSessionConfiguration, delegate: (any URLSessionDelegate)?) -> URLSession {
-            if delegate != nil {
-                Warnings.shared.warn(text: "delegate has no effect: Linux's URLSession can't pin certificates")
-            }
+        static func session(configuration: URLSessionConfiguration) -> URLSession {
             let session = URLSession(configuration: configuration, delegate: Forwarder(), delegateQueue: nil)
             // Never free the session: Foundation crashes if it still has a TLS connection.
             return Unmanaged.passRetained(session).takeUnretainedValue()

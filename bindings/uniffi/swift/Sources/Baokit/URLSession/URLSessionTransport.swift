@@ -22,19 +22,30 @@ public final class URLSessionTransport: Transport {
     /// Each client's `maxConcurrent` limits their number instead.
     private static let connectionsPerHost = 1024
 
-    /// `nil` for a background configuration.
-    private let session: URLSession?
+    /// The session, or the error of every request if the transport can't do what its arguments ask for.
+    private let session: Result<URLSession, TransportError>
 
     /// Creates a transport with its own session, from a copy of `configuration`. `delegate` receives only the
     /// authentication challenges, on `delegateQueue` if given, so it can pin certificates or supply a client identity.
+    ///
+    /// Linux's URLSession can do neither, so with a delegate, every call fails there with `INVALID_SETTING`.
     public init(
         configuration: URLSessionConfiguration = .ephemeral, delegate: (any URLSessionDelegate)? = nil,
         delegateQueue: OperationQueue? = nil
     ) {
         guard configuration.identifier == nil else {
-            session = nil
+            let reason = "URLSessionTransport can't use a background session: pass a default or ephemeral configuration"
+            session = .failure(.Failed(kind: .application, reason: reason))
             return
         }
+        #if canImport(FoundationNetworking)
+            guard delegate == nil else {
+                // transport.rs reports exactly this reason as INVALID_SETTING.
+                let reason = "Linux's URLSession would ignore the transport's delegate, and any pins that it checks"
+                session = .failure(.Failed(kind: .beforeSend, reason: reason))
+                return
+            }
+        #endif
         let configuration = configuration.copy() as! URLSessionConfiguration
         configuration.urlCache = nil
         configuration.urlCredentialStorage = nil
@@ -47,12 +58,12 @@ public final class URLSessionTransport: Transport {
             configuration.httpMaximumConnectionsPerHost = Self.connectionsPerHost
         }
         #if canImport(FoundationNetworking)
-            session = Libcurl.session(configuration: configuration, delegate: delegate)
+            session = .success(Libcurl.session(configuration: configuration))
         #else
             // Waiting would hide the connection errors that make the client fail over.
             configuration.waitsForConnectivity = false
             let forwarder = delegate.map { ChallengeForwarder(to: $0, on: delegateQueue) }
-            session = URLSession(configuration: configuration, delegate: forwarder, delegateQueue: nil)
+            session = .success(URLSession(configuration: configuration, delegate: forwarder, delegateQueue: nil))
         #endif
     }
 
@@ -63,14 +74,11 @@ public final class URLSessionTransport: Transport {
     }
 
     deinit {
-        session?.finishTasksAndInvalidate()
+        try? session.get().finishTasksAndInvalidate()
     }
 
     public func send(request: HttpRequest) async throws -> HttpResponse {
-        guard let session else {
-            let reason = "URLSessionTransport can't use a background session: pass a default or ephemeral configuration"
-            throw TransportError.Failed(kind: .application, reason: reason)
-        }
+        let session = try self.session.get()
         #if !canImport(FoundationNetworking)
             // URLSession resends these if a reused connection is lost (QA1941). A new session has none to reuse.
             if ["DELETE", "PUT"].contains(request.method) {

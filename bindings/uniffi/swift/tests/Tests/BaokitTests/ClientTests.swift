@@ -21,7 +21,7 @@ final class ClientTests: XCTestCase {
         try await client.write(uri: uri, value: ["user": "app", "password": "one", "old": true])
         try await client.rotate(uri: "\(uri)#password", value: "two", mustExist: true)
         let change = try await client.patch(uri: uri, changes: ["old": .null])
-        XCTAssertEqual(change, Change(oldVersion: 2, newVersion: 3))
+        XCTAssertEqual(change, Change(oldVersion: 2, newVersion: 3, created: nil))
         try await assertFails("STALE_READ") { try await client.read(uri: uri, minVersion: 9, timeout: 5) }
 
         try await client.delete(uri: uri)
@@ -33,6 +33,32 @@ final class ClientTests: XCTestCase {
         try await client.destroy(uri: uri, versions: [1])
         let versions = try await client.versions(uri: uri)
         XCTAssertEqual(versions.versions.map(\.destroyed), [true, false, false])
+    }
+
+    func testRotationCreatesAKeyOnlyIfMustExistIsFalse() async throws {
+        let (client, uri) = (try Client.fromEnv(), uniqueUri())
+        try await client.write(uri: uri, value: ["password": "one"])
+        let typo = "\(uri)#pasword"
+        try await assertFails("FRAGMENT_NOT_FOUND") { try await client.rotate(uri: typo, value: "two") }
+        try await assertFails("FRAGMENT_NOT_FOUND") { try await client.rotate(uri: typo, value: String("two")) }
+        try await assertFails("FRAGMENT_NOT_FOUND") {
+            try await client.rotateWith(uri: typo, rotation: client.rotation())
+        }
+        try await client.rotate(uri: "\(uri)#user", value: "app", mustExist: false)
+        let rotated = try await client.rotateWith(uri: "\(uri)#token", rotation: client.rotation(mustExist: false))
+        XCTAssertEqual(rotated.newVersion, 3)
+    }
+
+    func testFormattedSecretAndLengthAsAValueAreRefused() async throws {
+        let (client, uri) = (try Client.fromEnv(), "\(uniqueUri())#password")
+        try await client.write(uri: uri, value: "one")
+        let secret = try await client.read(uri: uri)
+        try await assertFails("INVALID_VALUE") { try await client.write(uri: uri, value: "app:\(secret)") }
+        try await assertFails("INVALID_VALUE") {
+            try await client.rotateWith(uri: uri, rotation: client.rotation(value: 40))
+        }
+        let stored = try await client.read(uri: uri)
+        XCTAssertEqual(stored.version(), 1)
     }
 
     func testGeneratedRotation() async throws {

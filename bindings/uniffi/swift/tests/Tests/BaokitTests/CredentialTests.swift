@@ -74,6 +74,7 @@ final class CredentialTests: XCTestCase {
 
     func testFailedStepIsReportedByItsTypeOrReason() async throws {
         let (client, uri) = (try Client.fromEnv(), "\(uniqueUri())#password")
+        try await client.write(uri: uri, value: "old-\(canary)")
         let cases: [(any Error, String)] = [(LeakyError(), "LeakyError"), (StepError.Failed(reason: "28P01"), "28P01")]
         for (thrown, reported) in cases {
             let steps = ClosureSteps { name, old, new in
@@ -89,6 +90,7 @@ final class CredentialTests: XCTestCase {
 
     func testStepsThatFormatTheirArgumentFailUnlessTheyOnlyLogIt() async throws {
         let (client, uri) = (try Client.fromEnv(), "\(uniqueUri())#password")
+        try await client.write(uri: uri, value: "old")
         let logging = ClosureSteps { name, _, new in
             XCTAssertEqual(String(reflecting: new).contains("[redacted]-"), name == "test")
         }
@@ -112,6 +114,7 @@ final class CredentialTests: XCTestCase {
             try await assertFails("INVALID_VALUE") { try client.rotation(ifOlderThan: period) }
         }
         let folder = "\(uniqueUri())/"
+        try await client.write(uri: "\(folder)db", value: ["password": "old"])
         let steps = CreatingSteps(steps: ClosureSteps { _, _, _ in }, created: "\(canary)")
         try await assertFails("INVALID_VALUE") {
             try await client.rotateApplied(uri: "\(folder)db", rotation: client.rotation(), steps: steps)

@@ -21,6 +21,7 @@ private let deferred = """
 
 final class RealServerTests: XCTestCase {
     func testDeferredRequestIsExecutedByUnwrappingItsApproval() async throws {
+        try await post("sys/auth/userpass", ["type": "userpass"])
         let (requester, _) = try await user("requester", policy: deferred)
         let (approver, id) = try await user(
             "approver", policy: #"path "sys/control-group/*" { capabilities = ["update"] }"#)

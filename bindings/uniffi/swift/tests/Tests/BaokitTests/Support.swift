@@ -121,3 +121,8 @@ final class Log<Item: Sendable>: @unchecked Sendable {
 struct LeakyError: Error {
     let message = canary
 }
+
+/// Like `XCTAssertEqual`, whose arguments can't contain `await`.
+func expect<T: Equatable>(_ actual: T, _ expected: T, file: StaticString = #filePath, line: UInt = #line) {
+    XCTAssertEqual(actual, expected, file: file, line: line)
+}

@@ -52,8 +52,13 @@ final class TransportTests: XCTestCase {
     func testTlsFailureIsImmediateAndHasThePlatformsAdvice() async throws {
         // App Transport Security's refusal, which Linux doesn't have.
         let refusing = ClosureTransport { _ in throw TransportError.Failed(kind: .tls, reason: "cleartext") }
+        #if canImport(FoundationNetworking)
+            let whereToTrust = "trust store or the OkHttpClient;"
+        #else
+            let whereToTrust = "URLSession's delegate"
+        #endif
         let cases = [
-            (try await Server(tls: true).client(), "URLSession's delegate"),
+            (try await Server(tls: true).client(), whereToTrust),
             (try Client(url: "http://127.0.0.1:1", token: canary, transport: refusing), "App Transport Security"),
         ]
         for (client, advice) in cases {
@@ -155,6 +160,27 @@ final class TransportTests: XCTestCase {
         let error = try await assertFails("LOCAL_IO") { try await client.send(method: "GET", path: "ok") }
         XCTAssertTrue(error.localizedDescription.contains("background session"), error.localizedDescription)
     }
+
+    #if canImport(FoundationNetworking)
+        func testDelegateFailsCallsOnLinux() async throws {
+            final class Pinning: NSObject, URLSessionDelegate {}
+
+            let server = try await Server()
+            let session = URLSession(configuration: .ephemeral, delegate: Pinning(), delegateQueue: nil)
+            for transport in [URLSessionTransport(delegate: Pinning()), URLSessionTransport(session: session)] {
+                let client = try server.client(transport: transport)
+                for method in ["GET", "POST"] {
+                    let error = try await assertFails("INVALID_SETTING") {
+                        try await client.send(method: method, path: "ok")
+                    }
+                    XCTAssertTrue(error.localizedDescription.contains("would ignore"), error.localizedDescription)
+                    XCTAssertTrue(error.advice.contains("only on Apple's platforms"), error.advice)
+                }
+            }
+            let events = try await server.events
+            XCTAssertEqual(events, [])
+        }
+    #endif
 
     func testStalledRequestsDoNotQueueAnother() async throws {
         let server = try await Server()

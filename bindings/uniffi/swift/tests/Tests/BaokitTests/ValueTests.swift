@@ -117,6 +117,13 @@ final class ValueTests: XCTestCase {
         ]
         assertRedacted(holders)
     }
+
+    func testAuditDeviceIsPrintedWithoutItsOptions() {
+        let device = AuditDevice(kind: "http", description: "SIEM", options: ["headers": canary])
+        assertRedacted(device)
+        assertRedacted(["siem/": device])
+        XCTAssertEqual("\(device)", #"AuditDevice(kind: "http", description: "SIEM")"#)
+    }
 }
 
 private struct Envelope: Decodable {

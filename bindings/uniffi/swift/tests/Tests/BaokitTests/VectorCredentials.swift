@@ -87,7 +87,8 @@ private func run(_ action: String, on key: Transit, items: [Value]) async throws
 private func rotateApplied(_ client: Client, _ step: Value) async throws -> Value {
     let calls = Log<Value>()
     let given: Value? = step["value"] == .null ? .none : .some(step["value"])
-    let rotation = try client.rotation(value: given, ifOlderThan: step["if_older_than"].seconds)
+    let rotation = try client.rotation(
+        value: given, mustExist: step["must_exist"].optionalFlag, ifOlderThan: step["if_older_than"].seconds)
     let recorded = ClosureSteps { name, old, new in
         calls.append(["step": "\(name)", "old": old?.exposeValue() ?? .null, "new": new.exposeValue()])
         if step["failing"].texts.contains(name) { throw LeakyError() }

@@ -6,6 +6,7 @@ import XCTest
 /// The needs that this binding supports. A new need is skipped, which fails the test.
 private let supported: Set = [
     "prefix", "ref", "provider", "expose_text", "files", "verify_tls", "tenant_code", "connect_errors", "token_calls",
+    "verify_errors",
 ]
 
 final class VectorTests: XCTestCase {
@@ -105,14 +106,10 @@ private func call(_ client: Client, _ step: Value, handles: Log<Kept>) async thr
     switch step["op"].text {
     case "read": return try describe(await client.read(uri: uri, strong: step["strong"] == true))
     case "read_text": return ["value": .text(value: try await client.read(uri: uri).exposeString())]
-    case "write":
-        guard let cas = step["cas"].number else { return try describe(await client.write(uri: uri, value: value)) }
-        return try describe(await client.write(uri: uri, value: value, cas: cas))
-    case "patch":
-        guard let cas = step["cas"].number else { return try describe(await client.patch(uri: uri, changes: value)) }
-        return try describe(await client.patch(uri: uri, changes: value, cas: cas))
+    case "write": return try describe(await client.write(uri: uri, value: value, cas: step["cas"].number))
+    case "patch": return try describe(await client.patch(uri: uri, changes: value, cas: step["cas"].number))
     case "rotate":
-        return try describe(await client.rotate(uri: uri, value: value, mustExist: step["must_exist"] == true))
+        return try describe(await client.rotate(uri: uri, value: value, mustExist: step["must_exist"].optionalFlag))
     case "delete": try await client.delete(uri: uri)
     case "versions": return try describe(await client.versions(uri: uri))
     case "list":
@@ -127,6 +124,8 @@ private func call(_ client: Client, _ step: Value, handles: Log<Kept>) async thr
     case "kv2_delete":
         let versions = step["versions"]
         try await kv2.delete(path: path, versions: versions == .null ? nil : versions.items.compactMap(\.number))
+    case "kv2_destroy_secret": try await kv2.destroySecret(path: path)
+    case "move_all": try await client.move(fromUri: uri, toUri: step["to"].text, allVersions: true)
     case "kv2_versions": return try describe(await kv2.versions(path: path))
     case "kv2_list": return try describe(await kv2.list(folder: path))
     case "request": return ["value": try await client.request(method: method, path: path, body: body).exposeValue()]
@@ -238,6 +237,10 @@ extension Value {
 
     var optionalText: String? {
         if case .text(let value) = self { value } else { nil }
+    }
+
+    var optionalFlag: Bool? {
+        if case .flag(let value) = self { value } else { nil }
     }
 
     var text: String { optionalText ?? "" }

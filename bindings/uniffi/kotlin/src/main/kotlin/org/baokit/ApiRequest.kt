@@ -45,5 +45,8 @@ public class ApiRequest private constructor(private val arguments: Arguments) {
         val token: String? = null,
         val namespace: String? = null,
         val checked: Boolean = true,
-    )
+    ) {
+        // The generated form would print the token, headers and body.
+        override fun toString(): String = "Arguments([redacted])"
+    }
 }

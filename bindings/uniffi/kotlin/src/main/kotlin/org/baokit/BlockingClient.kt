@@ -31,17 +31,14 @@ public class BlockingClient private constructor(@get:JvmSynthetic internal val c
     public fun unchecked(): UncheckedClient = UncheckedClient(this)
 
     /**
-     * Reads a secret, or one key of it if the URI has a fragment.
-     *
-     * [minVersion] doesn't select a version: it is a lower bound, which [readAtLeast] states more clearly. To read one
-     * version, put it in the URI, as in `openbao+kv2://secret/app?version=1`.
+     * Reads a secret, or one key of it if the URI has a fragment. To read one version, put it in the URI, as in
+     * `openbao+kv2://secret/app?version=1`.
      */
-    @JvmOverloads
     @Throws(BaokitException::class, InterruptedException::class)
-    public fun read(uri: String, minVersion: Long = 0): Secret = read(uri, minVersion, strong = false)
+    public fun read(uri: String): Secret = read(uri, minVersion = 0, strong = false)
 
     /**
-     * Reads like the other overloads. With [strong], the leader proves that the result is current. See [Client.read].
+     * Reads like the other overload. With [strong], the leader proves that the result is current. See [Client.read].
      *
      * [minVersion] is a lower bound, as in [readAtLeast], and 0 sets none. To read one version, put `?version=` in the URI.
      */
@@ -69,7 +66,7 @@ public class BlockingClient private constructor(@get:JvmSynthetic internal val c
     /** Writes a new version. With a fragment, [value] replaces that key; without one, it is the whole secret, a map. */
     @Throws(BaokitException::class, InterruptedException::class)
     public fun write(uri: String, value: Any?): Results.Change =
-        blocking { Results.Change(client.write(uri, value, timeout)) }
+        blocking { Results.Change(client.write(uri, value, timeout = timeout)) }
 
     /** Writes only if the secret's latest version is [cas], where 0 means never written. Otherwise fails with `CAS_CONFLICT`. */
     @Throws(BaokitException::class, InterruptedException::class)
@@ -79,27 +76,37 @@ public class BlockingClient private constructor(@get:JvmSynthetic internal val c
     /** Merges [changes] into the latest version. Null removes a key. */
     @Throws(BaokitException::class, InterruptedException::class)
     public fun patch(uri: String, changes: Any?): Results.Change =
-        blocking { Results.Change(client.patch(uri, changes, timeout)) }
+        blocking { Results.Change(client.patch(uri, changes, timeout = timeout)) }
 
     /** Patches only if the secret's latest version is [cas]. Otherwise fails with `CAS_CONFLICT`. */
     @Throws(BaokitException::class, InterruptedException::class)
     public fun patch(uri: String, changes: Any?, cas: Long): Results.Change =
         blocking { Results.Change(client.patch(uri, changes, unsigned(cas, "INVALID_VERSION"), timeout)) }
 
-    /** Replaces a value, or fails with `CAS_CONFLICT` after a concurrent write. With [mustExist], it doesn't create a key. */
-    @JvmOverloads
+    /**
+     * Replaces a value, or fails with `CAS_CONFLICT` after a concurrent write. The value must exist and keep its shape, except
+     * through a Secrets API, which checks neither.
+     */
     @Throws(BaokitException::class, InterruptedException::class)
-    public fun rotate(uri: String, value: Any?, mustExist: Boolean = false): Results.Change =
+    public fun rotate(uri: String, value: Any?): Results.Change =
+        blocking { Results.Change(client.rotate(uri, value, timeout = timeout)) }
+
+    /**
+     * Replaces a value. If [mustExist] is `false`, it also creates a missing key or secret, and accepts any shape. Through a
+     * Secrets API, `true` fails with `NOT_SUPPORTED`.
+     */
+    @Throws(BaokitException::class, InterruptedException::class)
+    public fun rotate(uri: String, value: Any?, mustExist: Boolean): Results.Change =
         blocking { Results.Change(client.rotate(uri, value, mustExist, timeout)) }
 
     /**
-     * Prepares a rotation to [value], or to 32 random letters and digits. [operationId] resumes an earlier one. A number is
-     * stored as the value: for another length, use [generatedRotation].
+     * Prepares a rotation to [value], or to 32 random letters and digits. [operationId] resumes an earlier one. For another
+     * length, use [generatedRotation]. The old value must exist and keep its shape, unless [mustExist] is `false`.
      */
     @JvmOverloads
     @Throws(BaokitException::class)
-    public fun rotation(value: Any? = null, operationId: String? = null): Rotation =
-        client.rotation(value, operationId = operationId)
+    public fun rotation(value: Any? = null, operationId: String? = null, mustExist: Boolean = true): Rotation =
+        client.rotation(value, mustExist = mustExist, operationId = operationId)
 
     /** Prepares a rotation to [length] random letters and digits. */
     @Throws(BaokitException::class)
@@ -107,11 +114,12 @@ public class BlockingClient private constructor(@get:JvmSynthetic internal val c
 
     /**
      * Prepares a rotation to [length] random characters of [alphabet], or to letters and digits if that is null.
-     * [operationId] resumes an earlier rotation, unless it is null.
+     * [operationId] resumes an earlier rotation, unless it is null. The old value must exist, unless [mustExist] is `false`.
      */
+    @JvmOverloads
     @Throws(BaokitException::class)
-    public fun generatedRotation(length: Int, alphabet: String?, operationId: String?): Rotation =
-        client.rotation(length = unsignedInt(length.toLong()), alphabet = alphabet, operationId = operationId)
+    public fun generatedRotation(length: Int, alphabet: String?, operationId: String?, mustExist: Boolean = true): Rotation =
+        client.rotation(null, unsignedInt(length.toLong()), alphabet, mustExist, operationId)
 
     /** Executes a rotation. It creates exactly one new version, however often it is interrupted and resumed. */
     @Throws(BaokitException::class, InterruptedException::class)
@@ -158,7 +166,7 @@ public class BlockingClient private constructor(@get:JvmSynthetic internal val c
 
     /** Lists the names in a folder, such as `openbao+kv2://secret/app/`. */
     @Throws(BaokitException::class, InterruptedException::class)
-    public fun list(prefix: String): Names = blocking { client.list(prefix, timeout) }
+    public fun list(prefix: String): Results.Names = blocking { Results.Names(client.list(prefix, timeout)) }
 
     /** Finds the secrets under [prefix] whose path or owner contains [text], ignoring case. */
     @Throws(BaokitException::class, InterruptedException::class)
@@ -228,13 +236,20 @@ public class BlockingClient private constructor(@get:JvmSynthetic internal val c
         Results.Certificate(client.issue(uri, commonName, altNames, ipSans, uriSans, ttlSeconds?.seconds, timeout))
     }
 
-    /** Returns the transit key at [uri]. Sends no request. See [Client.transit] for the options. */
+    /** Returns the transit key at [uri]. Sends no request. */
+    @Throws(BaokitException::class)
+    public fun transit(uri: String): BlockingTransit = transit(uri, context = null, associatedData = null)
+
+    /**
+     * Returns the transit key at [uri], with the options of [Client.transit]. Pass both [context] and [associatedData], even if
+     * one is null: they are easy to confuse, and a key that isn't derived ignores the context.
+     */
     @JvmOverloads
     @Throws(BaokitException::class)
     public fun transit(
         uri: String,
-        context: ByteArray? = null,
-        associatedData: ByteArray? = null,
+        context: ByteArray?,
+        associatedData: ByteArray?,
         hashAlgorithm: String? = null,
         signatureAlgorithm: String? = null,
     ): BlockingTransit = BlockingTransit(client.transit(uri, context, associatedData, hashAlgorithm, signatureAlgorithm), timeout)

@@ -8,11 +8,10 @@ import kotlinx.coroutines.flow.flow
 import kotlinx.coroutines.runBlocking
 import org.baokit.ffi.CertificateRequest
 import org.baokit.ffi.Client as NativeClient
+import org.baokit.ffi.SendArguments
+import org.baokit.ffi.TransitArguments
 import org.baokit.ffi.UriRead
-import org.baokit.ffi.patchWithCas
-import org.baokit.ffi.rotateWithSteps
-import org.baokit.ffi.rotationStatusOf
-import org.baokit.ffi.writeWithCas
+import org.baokit.ffi.buildClient
 
 /** An error code, with what it means for the caller. */
 public typealias CodeInfo = org.baokit.ffi.CodeInfo
@@ -21,8 +20,6 @@ public typealias CodeInfo = org.baokit.ffi.CodeInfo
 public fun codes(): List<CodeInfo> = org.baokit.ffi.codes()
 
 private const val DEFAULT_PROVIDER = "openbao+kv2"
-
-internal const val COMPILED: String = "For programs that are compiled already"
 
 /**
  * A client of one OpenBao cluster. Threads and coroutines may share it. A cancelled coroutine ends its request.
@@ -35,7 +32,7 @@ public class Client private constructor(private val native: NativeClient, privat
     /**
      * Makes a client with these settings; the others have their defaults. It sends nothing: the first call logs in.
      *
-     * These parameters are frozen, because compiled callers depend on them. [builder] takes every setting, including newer ones.
+     * [builder] takes every setting.
      *
      * @param timeout the deadline of a whole operation, in seconds; 30 by default
      * @param renewalThreshold how long before it expires a token is renewed, in seconds; 600 by default
@@ -103,189 +100,22 @@ public class Client private constructor(private val native: NativeClient, privat
         consistency: String? = null,
     ) : this(
         withTransport(transport) { nativeTransport ->
-            NativeClient(
-                url?.let(::settingText), urls?.map(::settingText), token?.let(::settingText), roleId?.let(::settingText),
-                secretId?.let(::settingText), namespace?.let(::settingText), caPem?.let(::settingText),
-                clientCertificatePem?.let(::settingText), clientKeyPem?.let(::settingText), verifyTls, timeout, renewalThreshold,
-                poolSize, maxConcurrent, tenantId?.let(::settingText), allowedMounts?.map(::settingText), acceptLegacy,
-                settingText(provider),
-                more(
-                    "ca_path" to caPath, "tls_server_name" to tlsServerName, "proxy" to proxy, "auth_method" to authMethod,
-                    "auth_role" to authRole, "auth_mount" to authMount, "auth_namespace" to authNamespace,
-                    "token_file" to tokenFile, "id_token" to idToken, "username" to username, "password" to password,
-                    "wrapped_secret_id" to wrappedSecretId, "inline" to inline?.toString(),
-                    "cache_ttl" to cacheTtl?.toString(), "cache_stale_if_error" to cacheStaleIfError?.toString(),
-                    "keep_token_alive" to keepTokenAlive?.toString(), "consistency" to consistency,
-                ),
-                tokenFrom?.let(::tokenSource), nativeTransport,
+            val options = options(
+                "url" to url, "urls" to urls?.map(::settingText), "token" to token, "role_id" to roleId, "secret_id" to secretId,
+                "namespace" to namespace, "ca_pem" to caPem, "client_certificate_pem" to clientCertificatePem,
+                "client_key_pem" to clientKeyPem, "verify_tls" to verifyTls, "timeout" to timeout,
+                "renewal_threshold" to renewalThreshold, "pool_size" to poolSize, "max_concurrent" to maxConcurrent,
+                "tenant_id" to tenantId, "allowed_mounts" to allowedMounts?.map(::settingText), "accept_legacy" to acceptLegacy,
+                "provider" to provider, "ca_path" to caPath, "tls_server_name" to tlsServerName, "proxy" to proxy,
+                "auth_method" to authMethod, "auth_role" to authRole, "auth_mount" to authMount, "auth_namespace" to authNamespace,
+                "token_file" to tokenFile, "id_token" to idToken, "username" to username, "password" to password,
+                "wrapped_secret_id" to wrappedSecretId, "inline" to inline, "cache_ttl" to cacheTtl,
+                "cache_stale_if_error" to cacheStaleIfError, "keep_token_alive" to keepTokenAlive, "consistency" to consistency,
             )
+            buildClient(options, emptyMap(), tokenFrom?.let(::tokenSource), loginFrom = null, jwtFrom = null, nativeTransport)
         },
         revokeOnClose,
         transport,
-    )
-
-    /** Binary compatibility with applications compiled before `consistency` was added. */
-    @Deprecated(COMPILED, level = DeprecationLevel.HIDDEN)
-    public constructor(
-        url: String? = null,
-        urls: List<String>? = null,
-        token: String? = null,
-        roleId: String? = null,
-        secretId: String? = null,
-        namespace: String? = null,
-        caPem: String? = null,
-        clientCertificatePem: String? = null,
-        clientKeyPem: String? = null,
-        verifyTls: Boolean? = null,
-        timeout: Double? = null,
-        renewalThreshold: Double? = null,
-        poolSize: UInt? = null,
-        maxConcurrent: UInt? = null,
-        tenantId: String? = null,
-        allowedMounts: List<String>? = null,
-        acceptLegacy: Boolean? = null,
-        provider: String = DEFAULT_PROVIDER,
-        caPath: String? = null,
-        tlsServerName: String? = null,
-        proxy: String? = null,
-        authMethod: String? = null,
-        authRole: String? = null,
-        authMount: String? = null,
-        authNamespace: String? = null,
-        tokenFile: String? = null,
-        idToken: String? = null,
-        revokeOnClose: Boolean = false,
-        username: String? = null,
-        password: String? = null,
-        wrappedSecretId: String? = null,
-        inline: Boolean? = null,
-        tokenFrom: (suspend () -> String)? = null,
-        cacheTtl: Double? = null,
-        cacheStaleIfError: Double? = null,
-        transport: Transport? = null,
-        keepTokenAlive: Boolean? = null,
-    ) : this(
-        url, urls, token, roleId, secretId, namespace, caPem, clientCertificatePem, clientKeyPem, verifyTls, timeout,
-        renewalThreshold, poolSize, maxConcurrent, tenantId, allowedMounts, acceptLegacy, provider, caPath, tlsServerName, proxy,
-        authMethod, authRole, authMount, authNamespace, tokenFile, idToken, revokeOnClose, username, password, wrappedSecretId,
-        inline, tokenFrom, cacheTtl, cacheStaleIfError, transport, keepTokenAlive, consistency = null,
-    )
-
-    /** Binary compatibility with applications compiled before `keepTokenAlive` was added. */
-    @Deprecated(COMPILED, level = DeprecationLevel.HIDDEN)
-    public constructor(
-        url: String? = null,
-        urls: List<String>? = null,
-        token: String? = null,
-        roleId: String? = null,
-        secretId: String? = null,
-        namespace: String? = null,
-        caPem: String? = null,
-        clientCertificatePem: String? = null,
-        clientKeyPem: String? = null,
-        verifyTls: Boolean? = null,
-        timeout: Double? = null,
-        renewalThreshold: Double? = null,
-        poolSize: UInt? = null,
-        maxConcurrent: UInt? = null,
-        tenantId: String? = null,
-        allowedMounts: List<String>? = null,
-        acceptLegacy: Boolean? = null,
-        provider: String = DEFAULT_PROVIDER,
-        caPath: String? = null,
-        tlsServerName: String? = null,
-        proxy: String? = null,
-        authMethod: String? = null,
-        authRole: String? = null,
-        authMount: String? = null,
-        authNamespace: String? = null,
-        tokenFile: String? = null,
-        idToken: String? = null,
-        revokeOnClose: Boolean = false,
-        username: String? = null,
-        password: String? = null,
-        wrappedSecretId: String? = null,
-        inline: Boolean? = null,
-        tokenFrom: (suspend () -> String)? = null,
-        cacheTtl: Double? = null,
-        cacheStaleIfError: Double? = null,
-        transport: Transport? = null,
-    ) : this(
-        url, urls, token, roleId, secretId, namespace, caPem, clientCertificatePem, clientKeyPem, verifyTls, timeout,
-        renewalThreshold, poolSize, maxConcurrent, tenantId, allowedMounts, acceptLegacy, provider, caPath, tlsServerName, proxy,
-        authMethod, authRole, authMount, authNamespace, tokenFile, idToken, revokeOnClose, username, password, wrappedSecretId,
-        inline, tokenFrom, cacheTtl, cacheStaleIfError, transport, keepTokenAlive = null,
-    )
-
-    /** Binary compatibility with applications compiled before `transport` was added. */
-    @Deprecated(COMPILED, level = DeprecationLevel.HIDDEN)
-    public constructor(
-        url: String? = null,
-        urls: List<String>? = null,
-        token: String? = null,
-        roleId: String? = null,
-        secretId: String? = null,
-        namespace: String? = null,
-        caPem: String? = null,
-        clientCertificatePem: String? = null,
-        clientKeyPem: String? = null,
-        verifyTls: Boolean? = null,
-        timeout: Double? = null,
-        renewalThreshold: Double? = null,
-        poolSize: UInt? = null,
-        maxConcurrent: UInt? = null,
-        tenantId: String? = null,
-        allowedMounts: List<String>? = null,
-        acceptLegacy: Boolean? = null,
-        provider: String = DEFAULT_PROVIDER,
-        caPath: String? = null,
-        tlsServerName: String? = null,
-        proxy: String? = null,
-        authMethod: String? = null,
-        authRole: String? = null,
-        authMount: String? = null,
-        authNamespace: String? = null,
-        tokenFile: String? = null,
-        idToken: String? = null,
-        revokeOnClose: Boolean = false,
-        username: String? = null,
-        password: String? = null,
-        wrappedSecretId: String? = null,
-        inline: Boolean? = null,
-        tokenFrom: (suspend () -> String)? = null,
-        cacheTtl: Double? = null,
-        cacheStaleIfError: Double? = null,
-    ) : this(
-        url, urls, token, roleId, secretId, namespace, caPem, clientCertificatePem, clientKeyPem, verifyTls, timeout,
-        renewalThreshold, poolSize, maxConcurrent, tenantId, allowedMounts, acceptLegacy, provider, caPath, tlsServerName, proxy,
-        authMethod, authRole, authMount, authNamespace, tokenFile, idToken, revokeOnClose, username, password, wrappedSecretId,
-        inline, tokenFrom, cacheTtl, cacheStaleIfError, transport = null,
-    )
-
-    /** What programs call that were compiled before there were more settings. */
-    @Deprecated(COMPILED, level = DeprecationLevel.HIDDEN)
-    public constructor(
-        url: String? = null,
-        urls: List<String>? = null,
-        token: String? = null,
-        roleId: String? = null,
-        secretId: String? = null,
-        namespace: String? = null,
-        caPem: String? = null,
-        clientCertificatePem: String? = null,
-        clientKeyPem: String? = null,
-        verifyTls: Boolean? = null,
-        timeout: Double? = null,
-        renewalThreshold: Double? = null,
-        poolSize: UInt? = null,
-        maxConcurrent: UInt? = null,
-        tenantId: String? = null,
-        allowedMounts: List<String>? = null,
-        acceptLegacy: Boolean? = null,
-        provider: String = DEFAULT_PROVIDER,
-    ) : this(
-        url, urls, token, roleId, secretId, namespace, caPem, clientCertificatePem, clientKeyPem, verifyTls, timeout,
-        renewalThreshold, poolSize, maxConcurrent, tenantId, allowedMounts, acceptLegacy, provider, caPath = null,
     )
 
     /** The client's settings, without the credential. */
@@ -306,11 +136,6 @@ public class Client private constructor(private val native: NativeClient, privat
     public suspend fun read(uri: String, minVersion: ULong? = null, timeout: Duration? = null, strong: Boolean = false): Secret =
         Secret(native.readDetailed(UriRead(uriText(uri), minVersion, timeout, strong)))
 
-    /** Binary compatibility with applications compiled before `strong` was added. */
-    @Deprecated(COMPILED, level = DeprecationLevel.HIDDEN)
-    public suspend fun read(uri: String, minVersion: ULong? = null, timeout: Duration? = null): Secret =
-        read(uri, minVersion, timeout, strong = false)
-
     /** Reads several secrets or keys concurrently, with one request per secret. Returns one result per URI, in order. */
     public suspend fun readMany(uris: List<String>, timeout: Duration? = null): List<Result<Secret>> =
         native.readMany(uris.map(::uriText), timeout).map { it.toResult() }
@@ -319,19 +144,21 @@ public class Client private constructor(private val native: NativeClient, privat
     internal suspend fun readReference(reference: String, timeout: Duration?): Secret? =
         org.baokit.ffi.readReference(native, uriText(reference), timeout)?.let { Secret(it) }
 
-    /** Writes a new version. With a fragment, [value] replaces that key; without one, it is the whole secret, a map. */
-    public suspend fun write(uri: String, value: Any?, timeout: Duration? = null): Change =
-        native.write(uriText(uri), toValue(value), timeout)
-
-    /** Writes only if the secret's latest version is [cas], where 0 means never written. Otherwise fails with `CAS_CONFLICT`. */
-    public suspend fun write(uri: String, value: Any?, cas: ULong, timeout: Duration? = null): Change =
-        writeWithCas(native, uriText(uri), toValue(value), cas, timeout)
+    /**
+     * Writes a new version. With a fragment, [value] replaces that key; without one, it is the whole secret, a map.
+     *
+     * With [cas], it fails with `CAS_CONFLICT` unless that is the secret's latest version. 0 means never written.
+     */
+    public suspend fun write(uri: String, value: Any?, cas: ULong? = null, timeout: Duration? = null): Change =
+        native.write(uriText(uri), toValue(value), cas, timeout)
 
     /**
-     * Replaces a value. Fails with `CAS_CONFLICT` if another writer changed the secret meanwhile. With [mustExist], it doesn't
-     * create a missing key, and the error names the nearest one.
+     * Replaces a value. Fails with `CAS_CONFLICT` if another writer changed the secret meanwhile.
+     *
+     * The value must exist and keep its shape, unless [mustExist] is `false`. A Secrets API checks neither, and there `true`
+     * fails with `NOT_SUPPORTED`.
      */
-    public suspend fun rotate(uri: String, value: Any?, mustExist: Boolean = false, timeout: Duration? = null): Change =
+    public suspend fun rotate(uri: String, value: Any?, mustExist: Boolean? = null, timeout: Duration? = null): Change =
         native.rotate(uriText(uri), toValue(value), mustExist, timeout)
 
     /**
@@ -340,35 +167,22 @@ public class Client private constructor(private val native: NativeClient, privat
      * @param value the new value; without it, a text is generated
      * @param length the number of characters of a generated text
      * @param alphabet the characters to choose from; letters and digits by default
-     * @param mustExist whether to fail instead of creating a missing key
+     * @param mustExist `false` lets the rotation create a missing key or secret, and change its shape
      * @param operationId resumes the rotation that has this id; say again what it rotates to
+     * @param ifOlderThan runs the rotation only if the last one is at least this old, so that any number of processes can call it
+     *   from a timer. Otherwise, its result has `oldVersion == newVersion`
      */
     public fun rotation(
         value: Any? = null,
         length: UInt = 32U,
         alphabet: String? = null,
-        mustExist: Boolean = false,
+        mustExist: Boolean? = null,
         operationId: String? = null,
+        ifOlderThan: Duration? = null,
     ): Rotation {
         val given = value?.let { toValue(it) }
         val (characters, id) = listOf(alphabet, operationId).map { text -> text?.let { wellFormed(it, "INVALID_VALUE") } }
-        return Rotation(translated { native.rotation(given, length, characters, mustExist, id) })
-    }
-
-    /**
-     * Prepares a rotation that runs only if the last one is at least [ifOlderThan] old, so that any number of processes can call it
-     * from a timer. Otherwise, its result has `oldVersion == newVersion`.
-     */
-    public fun rotation(
-        value: Any? = null,
-        length: UInt = 32U,
-        alphabet: String? = null,
-        mustExist: Boolean = false,
-        operationId: String? = null,
-        ifOlderThan: Duration?,
-    ): Rotation {
-        val rotation = rotation(value, length, alphabet, mustExist, operationId)
-        return if (ifOlderThan == null) rotation else rotation.use { it.scheduled(ifOlderThan) }
+        return Rotation(translated { native.rotation(given, length, characters, mustExist, id, ifOlderThan) })
     }
 
     /** Carries a rotation out. It makes exactly one new version, however often it is cut off and resumed. */
@@ -380,19 +194,19 @@ public class Client private constructor(private val native: NativeClient, privat
      * the new value. If a step throws, the change is undone, and the call fails with `ROTATION_FAILED` and that `cause`.
      */
     public suspend fun rotateApplied(uri: String, rotation: Rotation, steps: RotationSteps, timeout: Duration? = null): Rotated =
-        rotateWithSteps(native, uriText(uri), rotation.native, nativeSteps(steps), nativeCreate(steps), timeout)
+        native.rotateApplied(uriText(uri), rotation.native, nativeSteps(steps), timeout, nativeCreate(steps))
 
     /** Lists the rotated secrets and keys under [prefix], with their age and state. It reads no value. */
     public suspend fun rotationStatus(prefix: String, timeout: Duration? = null): List<RotationStatus> =
-        rotationStatusOf(native, uriText(prefix), timeout)
+        native.rotationStatus(uriText(prefix), timeout)
 
-    /** Merges [changes] into the newest version: null removes a key, and a key that isn't named stays. */
-    public suspend fun patch(uri: String, changes: Any?, timeout: Duration? = null): Change =
-        native.patch(uriText(uri), toValue(changes), timeout)
-
-    /** Patches only if the secret's latest version is [cas], such as the one that a form shows. Otherwise fails with `CAS_CONFLICT`. */
-    public suspend fun patch(uri: String, changes: Any?, cas: ULong, timeout: Duration? = null): Change =
-        patchWithCas(native, uriText(uri), toValue(changes), cas, timeout)
+    /**
+     * Merges [changes] into the newest version: null removes a key, and a key that isn't named stays.
+     *
+     * With [cas], such as the version that a form shows, it fails with `CAS_CONFLICT` unless that is the secret's latest version.
+     */
+    public suspend fun patch(uri: String, changes: Any?, cas: ULong? = null, timeout: Duration? = null): Change =
+        native.patch(uriText(uri), toValue(changes), cas, timeout)
 
     /** Deletes the newest version, or the one that `?version=` names. It can be undeleted. */
     public suspend fun delete(uri: String, timeout: Duration? = null): Unit = native.delete(uriText(uri), timeout)
@@ -515,17 +329,9 @@ public class Client private constructor(private val native: NativeClient, privat
         bits: Int? = null,
         contexts: List<ByteArray>? = null,
     ): Transit = translated {
-        Transit(native.transit(uriText(uri), context, associatedData, hashAlgorithm, signatureAlgorithm, bits?.toUInt(), contexts))
+        val arguments = TransitArguments(context, associatedData, hashAlgorithm, signatureAlgorithm, bits?.toUInt(), contexts)
+        Transit(native.transitWith(uriText(uri), arguments))
     }
-
-    @Deprecated(COMPILED, level = DeprecationLevel.HIDDEN)
-    public fun transit(
-        uri: String,
-        context: ByteArray? = null,
-        associatedData: ByteArray? = null,
-        hashAlgorithm: String? = null,
-        signatureAlgorithm: String? = null,
-    ): Transit = transit(uri, context, associatedData, hashAlgorithm, signatureAlgorithm, bits = null)
 
     /** The KVv2 engine at a mount. It takes paths instead of URIs, and the tenant's allowed mounts don't limit it. */
     public fun kv2(mount: String): Kv2 = Kv2(native.kv2(pathText(mount)))
@@ -564,12 +370,12 @@ public class Client private constructor(private val native: NativeClient, privat
     ): ApiResponse {
         val bytes = body as? ByteArray
         val document = if (bytes == null) body?.let { toValue(it) } else null
-        val answer =
-            native.send(
+        val arguments =
+            SendArguments(
                 wellFormed(method, "NOT_SUPPORTED"), pathText(path), texts(query), texts(headers), document, bytes,
-                token?.let(::settingText), namespace?.let(::settingText), checked, timeout,
+                token?.let(::settingText), namespace?.let(::settingText), checked,
             )
-        return ApiResponse(answer)
+        return ApiResponse(native.sendWith(arguments, timeout))
     }
 
     /** Looks up the client's own token. This takes one use from a token with limited uses. */
@@ -608,32 +414,6 @@ public class Client private constructor(private val native: NativeClient, privat
 
     override fun toString(): String = "Client(nodes=${settings["nodes"]})"
 
-    // What programs call that were compiled before calls had a timeout.
-
-    @Deprecated(COMPILED, level = DeprecationLevel.HIDDEN)
-    public suspend fun read(uri: String): Secret = read(uri, timeout = null)
-
-    @Deprecated(COMPILED, level = DeprecationLevel.HIDDEN)
-    public suspend fun write(uri: String, value: Any?): Change = write(uri, value, timeout = null)
-
-    @Deprecated(COMPILED, level = DeprecationLevel.HIDDEN)
-    public suspend fun rotate(uri: String, value: Any?): Change = rotate(uri, value, timeout = null)
-
-    @Deprecated(COMPILED, level = DeprecationLevel.HIDDEN)
-    public suspend fun delete(uri: String): Unit = delete(uri, timeout = null)
-
-    @Deprecated(COMPILED, level = DeprecationLevel.HIDDEN)
-    public suspend fun versions(uri: String): Versions = versions(uri, timeout = null)
-
-    @Deprecated(COMPILED, level = DeprecationLevel.HIDDEN)
-    public suspend fun request(method: String, path: String, body: Any? = null): SecretValue = request(method, path, body, timeout = null)
-
-    @Deprecated(COMPILED, level = DeprecationLevel.HIDDEN)
-    public suspend fun lookupSelf(): TokenInfo = lookupSelf(timeout = null)
-
-    @Deprecated(COMPILED, level = DeprecationLevel.HIDDEN)
-    public suspend fun renewSelf(increment: ULong? = null): Renewal = renewSelf(increment, timeout = null)
-
     public companion object {
         init {
             loadNativeLibrary()
@@ -649,21 +429,14 @@ public class Client private constructor(private val native: NativeClient, privat
         /**
          * Makes a client with the settings of an environment: `OPENBAO_URL`, `OPENBAO_TOKEN` and others. With [revokeOnClose],
          * [close] revokes a token from a log-in. [tokenFrom] returns the token, and replaces the environment's log-in.
+         * [transport] sends the requests, instead of the default transport.
          */
         public fun fromEnv(
             env: Map<String, String> = System.getenv(),
             provider: String = DEFAULT_PROVIDER,
             revokeOnClose: Boolean = false,
+            transport: Transport? = null,
             tokenFrom: (suspend () -> String)? = null,
-        ): Client = fromEnv(env, provider, revokeOnClose, tokenFrom, transport = null)
-
-        /** Like the other overload, but sends the requests with [transport]. Null selects the default transport. */
-        public fun fromEnv(
-            env: Map<String, String> = System.getenv(),
-            provider: String = DEFAULT_PROVIDER,
-            revokeOnClose: Boolean = false,
-            tokenFrom: (suspend () -> String)? = null,
-            transport: Transport?,
         ): Client {
             val source = tokenFrom?.let(::tokenSource)
             val native = withTransport(transport) { NativeClient.fromEnv(settings(env), settingText(provider), source, it) }
@@ -695,16 +468,11 @@ public class Client private constructor(private val native: NativeClient, privat
             val native = withTransport(transport) { nativeTransport ->
                 NativeClient.viaSecretsApi(
                     settingText(url), tokenSource(accessToken), dpopSigner?.let(::dpopKey), allowedMounts?.map(::settingText),
-                    settings(options) + more("timeout" to timeout?.toString()), nativeTransport,
+                    settings(options) + listOfNotNull(timeout?.let { "timeout" to it.toString() }), nativeTransport,
                 )
             }
             return Client(native, revokes = false, transport)
         }
-
-        /** What programs call that were compiled before there were more arguments. */
-        @Deprecated(COMPILED, level = DeprecationLevel.HIDDEN)
-        public fun fromEnv(env: Map<String, String> = System.getenv(), provider: String = DEFAULT_PROVIDER): Client =
-            fromEnv(env, provider, revokeOnClose = false)
 
         /** The settings that [fromEnv] would use, without the credential. */
         public fun describeSettings(
@@ -712,8 +480,8 @@ public class Client private constructor(private val native: NativeClient, privat
             provider: String = DEFAULT_PROVIDER,
         ): Map<String, Any?> = describe(translated { org.baokit.ffi.describeSettings(settings(env), settingText(provider)) })
 
-        private fun more(vararg options: Pair<String, String?>): Map<String, String> =
-            options.mapNotNull { (name, value) -> value?.let { name to settingText(it) } }.toMap()
+        private fun options(vararg options: Pair<String, Any?>) =
+            options.mapNotNull { (name, value) -> value?.let { name to settingValue(name, it) } }.toMap()
 
         private fun settings(env: Map<String, String>) =
             env.entries.associate { (key, value) -> settingText(key) to settingText(value) }

@@ -104,7 +104,7 @@ public class ClientBuilder internal constructor() {
 
 private fun <T> suspending(function: Callable<T>): suspend () -> T = { runInterruptible { function.call() } }
 
-private fun settingValue(name: String, value: Any): Value = when (value) {
+internal fun settingValue(name: String, value: Any): Value = when (value) {
     is CharSequence -> Value.Text(settingText(value.toString()))
 
     is Boolean, is Number, is UInt, is ULong, is Collection<*>, is Array<*>, is Map<*, *> -> toValue(value)

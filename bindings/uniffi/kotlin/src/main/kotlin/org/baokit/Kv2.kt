@@ -23,11 +23,6 @@ public class Kv2 internal constructor(private val native: NativeKv2) {
         strong: Boolean = false,
     ): Secret = Secret(native.readDetailed(PathRead(pathText(path), version, minVersion, timeout, strong)))
 
-    /** Binary compatibility with applications compiled before `strong` was added. */
-    @Deprecated(COMPILED, level = DeprecationLevel.HIDDEN)
-    public suspend fun read(path: String, version: ULong? = null, minVersion: ULong? = null, timeout: Duration? = null): Secret =
-        read(path, version, minVersion, timeout, strong = false)
-
     /** Reads a secret's keys with null in place of their values. [depth] limits the nesting; 0 means no limit. */
     public suspend fun subkeys(path: String, version: ULong? = null, depth: ULong = 0U, timeout: Duration? = null): Secret =
         Secret(native.subkeys(pathText(path), version, depth, timeout))
@@ -52,12 +47,9 @@ public class Kv2 internal constructor(private val native: NativeKv2) {
     public suspend fun destroy(path: String, versions: List<ULong>, timeout: Duration? = null): Unit =
         native.destroy(pathText(path), versions, timeout)
 
-    /** Permanently deletes a secret with all its versions and metadata. */
+    /** Permanently deletes a secret with all its versions and metadata, and any value that a failed rotation staged. */
     public suspend fun destroySecret(path: String, timeout: Duration? = null): Unit =
         native.destroySecret(pathText(path), timeout)
-
-    /** The earlier name of `destroySecret`. It deletes the whole secret, not one key. */
-    public suspend fun deleteKey(path: String, timeout: Duration? = null): Unit = native.deleteKey(pathText(path), timeout)
 
     /** Lists the versions of a secret, oldest first, without their data. */
     public suspend fun versions(path: String, timeout: Duration? = null): Versions = native.versions(pathText(path), timeout)
@@ -96,20 +88,6 @@ public class Kv2 internal constructor(private val native: NativeKv2) {
 
     /** Replaces all settings of the mount. Read the current ones first, and pass a modified copy. */
     public suspend fun writeConfig(config: Kv2Config, timeout: Duration? = null): Unit = native.writeConfig(config, timeout)
-
-    // Binary compatibility with applications compiled before the timeout parameter was added.
-
-    @Deprecated(COMPILED, level = DeprecationLevel.HIDDEN)
-    public suspend fun read(path: String, version: ULong? = null): Secret = read(path, version, timeout = null)
-
-    @Deprecated(COMPILED, level = DeprecationLevel.HIDDEN)
-    public suspend fun write(path: String, data: Any?, cas: ULong? = null): Written = write(path, data, cas, timeout = null)
-
-    @Deprecated(COMPILED, level = DeprecationLevel.HIDDEN)
-    public suspend fun delete(path: String, versions: List<ULong>? = null): Unit = delete(path, versions, timeout = null)
-
-    @Deprecated(COMPILED, level = DeprecationLevel.HIDDEN)
-    public suspend fun versions(path: String): Versions = versions(path, timeout = null)
 
     private fun MetadataChange.wellFormed() =
         apply { customMetadata?.forEach { (key, value) -> texts(mapOf(key to value.orEmpty())) } }

@@ -2,9 +2,7 @@
 
 package org.baokit
 
-import org.baokit.ffi.scheduledRotation
 import java.util.concurrent.TimeUnit
-import kotlin.time.Duration
 import kotlin.time.toDuration
 import kotlin.time.toDurationUnit
 import org.baokit.ffi.Rotation as NativeRotation
@@ -19,9 +17,8 @@ public class Rotation internal constructor(internal val native: NativeRotation) 
      * `oldVersion == newVersion`. In Kotlin, pass `ifOlderThan` to [Client.rotation].
      */
     @Throws(BaokitException::class)
-    public fun ifOlderThan(period: Long, unit: TimeUnit): Rotation = scheduled(period.toDuration(unit.toDurationUnit()))
-
-    internal fun scheduled(period: Duration): Rotation = Rotation(translated { scheduledRotation(native, period) })
+    public fun ifOlderThan(period: Long, unit: TimeUnit): Rotation =
+        Rotation(translated { native.ifOlderThan(period.toDuration(unit.toDurationUnit())) })
 
     /** Releases the native copy of the new value. */
     override fun close(): Unit = native.close()

@@ -5,7 +5,6 @@ package org.baokit
 import kotlinx.coroutines.runInterruptible
 import org.baokit.ffi.CreateStep
 import org.baokit.ffi.StepException
-import org.baokit.ffi.placeholderOf
 import org.baokit.ffi.RotationSteps as NativeSteps
 import org.baokit.ffi.Secret as NativeSecret
 import org.baokit.ffi.SecretValue as NativeSecretValue
@@ -89,7 +88,7 @@ internal fun nativeSteps(steps: RotationSteps): NativeSteps = object : NativeSte
 
 private fun testArgument(native: NativeSecretValue): SecretValue = SecretValue(native) {
     try {
-        placeholderOf(native)
+        native.placeholder()
     } catch (_: IllegalStateException) {
         // The step has closed its argument, and may still log it.
         "[redacted]-closed"

@@ -1,3 +1,0 @@
-// The types of baokit/api.
-
-export * from "./index.js";
