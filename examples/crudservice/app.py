@@ -67,6 +67,11 @@ def is_production() -> bool:
 def serve() -> None:
     logging.basicConfig()
     host, _, port = os.environ.get("BIND", f"127.0.0.1:{os.environ.get('PORT', '8000')}").rpartition(":")
+    if is_open() and is_production() and host != "127.0.0.1":
+        raise SystemExit(
+            f"crudservice: SECRETS_API_REQUIRE_AUTH can't be false in production, since BIND={host}:{port} allows remote "
+            "access: set it to true, and set OIDC_ISSUER"
+        )
     try:
         app = make_app()
     except BaokitError as error:

@@ -15,7 +15,7 @@ FROM docker.io/library/python:3.13.5-slim-bookworm
 COPY --from=build /installed /usr/local
 COPY examples/crudservice /app
 USER 65532:65532
-# The application won't listen on a public address without authentication.
+# In production, the application won't listen on this address with SECRETS_API_REQUIRE_AUTH=false.
 ENV BIND=0.0.0.0:8000 ENVIRONMENT=production SECRETS_API_REQUIRE_AUTH=true
 EXPOSE 8000
 ENTRYPOINT ["python", "/app/app.py"]

@@ -97,6 +97,15 @@ def test_example_needs_authentication_and_a_server(baokit_server: DevServer, var
     assert advice in ended.stderr
 
 
+@pytest.mark.parametrize("by", ["", "baokit", "hvac"])
+def test_open_example_refuses_a_public_address_in_production(baokit_server: DevServer, by: str) -> None:
+    app = ROOT / "examples" / "crudservice" / "app.py"
+    env = {**os.environ, **baokit_server.env, **OPEN, "ENVIRONMENT": "production", "BIND": "0.0.0.0:0", "SECRETS_BY": by}
+    ended = subprocess.run([sys.executable, app], env=env, capture_output=True, text=True, timeout=60)
+    assert ended.returncode == 1
+    assert "SECRETS_API_REQUIRE_AUTH can't be false in production" in ended.stderr
+
+
 def test_open_example_refuses_a_foreign_host(baokit_server: DevServer) -> None:
     port, app = free_port(), ROOT / "examples" / "crudservice" / "app.py"
     with serving(port, [sys.executable, app], **baokit_server.env, **OPEN, PORT=str(port)):
