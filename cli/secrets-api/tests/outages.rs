@@ -63,9 +63,20 @@ fn audit_file_by_default_rejects_requests_and_keeps_events_while_disk_is_full() 
 
 #[test]
 fn standard_error_is_required_for_audit_only_explicitly() {
-    let start = |environment| {
+    assert_full_standard_error_is_required_only_explicitly(&[]);
+}
+
+#[test]
+fn audit_file_that_names_a_standard_stream_is_required_only_explicitly() {
+    for path in ["/dev/stderr", "/dev/fd/2"] {
+        assert_full_standard_error_is_required_only_explicitly(&[("AUDIT_FILE", path)]);
+    }
+}
+
+fn assert_full_standard_error_is_required_only_explicitly(environment: &[(&str, &str)]) {
+    let start = |more: &[(&str, &str)]| {
         let full = std::fs::File::options().write(true).open("/dev/full").unwrap();
-        Service::with_log(environment, TempDir::new(), full.into())
+        Service::with_log(&[environment, more].concat(), TempDir::new(), full.into())
     };
     let (lax, strict) = (start(&[]), start(&[("AUDIT_REQUIRED", "true")]));
     assert_eq!((write(&lax).0, write(&strict).0), (200, 200));

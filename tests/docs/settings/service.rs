@@ -133,7 +133,7 @@ const AUDIT: &[Row] = &[
     ),
     (
         "AUDIT_REQUIRED",
-        Words("`true` if `secrets-api` has an `AUDIT_FILE`; otherwise `false`"),
+        Words("`true` if `secrets-api` has an `AUDIT_FILE` other than standard output or error; otherwise `false`"),
         "Rejects requests (503 `AUDIT_FAILED`) and fails `/readyz` while the audit log can't be written",
     ),
     ("AUDIT_SAMPLE_CACHE_HIT_N", Literal("1"), "Logs only every Nth request that a cached permit allows"),
