@@ -80,6 +80,13 @@ def test_rotation_to_none_is_refused(name: str, key: str, value: object) -> None
     asyncio.run(main())
 
 
+def test_refused_rotation_to_none_is_audited(name: str, caplog: pytest.LogCaptureFixture) -> None:
+    with pytest.raises(VaultOperationError, match="contains None"):
+        asyncio.run(RotationController().rotate_kvv2(f"openbao+kv2://{name}#token", None))
+    events = [json.loads(record.message) for record in caplog.records if record.name == "baokit.audit"]
+    assert [(it["event"], it["purpose"], it["code"]) for it in events] == [("SECRET_ERROR", "rotate", "INVALID_VALUE")]
+
+
 def test_rotation_and_update_may_change_the_shape(name: str) -> None:
     async def main() -> None:
         vault, rotation = OpenBaoVaultStrategy(), RotationController()

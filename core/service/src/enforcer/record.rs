@@ -102,7 +102,8 @@ impl<F: FnMut(Completion)> Drop for OpenEvent<F> {
 
 impl<H: Host, S: Store> Enforcer<H, S> {
     /// Audits a rejection and returns `error`.
-    pub(crate) fn refuse(&self, who: &Who<'_>, purpose: Purpose, resource: Option<&Resource>, error: Error) -> Error {
+    #[doc(hidden)]
+    pub fn refuse(&self, who: &Who<'_>, purpose: Purpose, resource: Option<&Resource>, error: Error) -> Error {
         self.record_refusal(error.code(), purpose, resource, who.caller(), None);
         error
     }
