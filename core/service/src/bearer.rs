@@ -93,7 +93,7 @@ pub struct Authenticated {
 ///
 /// It caches issuer keys and up to 10,000 verified tokens, so share one instance across requests.
 pub struct Bearer {
-    /// The key cache for each issuer. An entry without an issuer applies to all tokens.
+    /// The key cache for each issuer.
     issuers: Vec<(String, Keys)>,
     scope_claims: Vec<String>,
     subject_claims: Vec<String>,
