@@ -65,12 +65,21 @@ fn move_of_as_many_versions_as_the_destination_keeps_succeeds() {
 }
 
 #[test]
-fn move_keeps_the_source_if_the_check_fails_but_not_if_it_is_denied() {
-    for (response, moves) in [(rejection as fn() -> Reply, false), (permission_denied, true)] {
+fn move_keeps_the_source_if_the_check_fails_or_is_denied() {
+    for response in [rejection, permission_denied] {
         let (world, client) = server(2, move |seen| seen.target.ends_with("data/new?version=1").then(response));
-        let moved = world.run(client.move_with(APP, NEW, ALL));
-        assert_eq!((moved.is_ok(), is_readable(&world, &client, APP)), (moves, !moves), "{moved:?}");
+        let error = world.run(client.move_with(APP, NEW, ALL)).unwrap_err();
+        assert!(error.to_string().contains("the destination was written"), "{error}");
+        assert!(is_readable(&world, &client, APP));
     }
+}
+
+#[test]
+fn move_of_one_version_needs_no_read_of_the_destination() {
+    let is_read = |seen: &Seen| seen.method == Method::Get && seen.target.contains("data/new");
+    let (world, client) = server(1, move |seen| is_read(seen).then(permission_denied));
+    world.run(client.move_with(APP, NEW, ALL)).unwrap();
+    assert!(!is_readable(&world, &client, APP));
 }
 
 /// Destroys `APP`, which has a stage, while `response` answers the deletion of `refused`. Returns the result, and whether

@@ -5,7 +5,7 @@
 use serde::Serialize;
 
 use super::backend::on_backend;
-use super::cas::{CasSource, CasState, is_read_denied};
+use super::cas::{CasSource, CasState};
 use super::guarantee::Guarantee;
 use super::read::require_data;
 use super::turn::QueuedOperation;
@@ -258,8 +258,8 @@ impl<H: Host> Client<H> {
     ///
     /// # Errors
     /// Those of [`Client::move_to`]; [`RequestRejected`](crate::Code::RequestRejected) if the destination's
-    /// `max_versions` drops a copied version. The destination was then written, and the source is intact. That check
-    /// needs `read` on the destination, and is skipped without it.
+    /// `max_versions` drops a copied version. The destination was then written, and the source is intact. The same
+    /// holds for [`PermissionDenied`](crate::Code::PermissionDenied) if the token may not read the copies to check that.
     pub async fn move_with(&self, from: impl AsRef<str>, to: impl AsRef<str>, options: CopyOptions) -> Result<Copied> {
         let from = from.as_ref();
         let to = to.as_ref();
@@ -432,8 +432,7 @@ impl<H: Host> Operation<'_, H> {
         }
     }
 
-    /// Fails a move if the destination has dropped a copied version, before the source is deleted. A token that may not
-    /// read the destination can't check that, and still moves.
+    /// Fails a move if the destination has dropped a copied version, or if that can't be checked.
     async fn require_all_kept(&self, to: &SecretUri, copied: &Copied, progress: &mut Progress<'_, H>) -> Result<()> {
         // A lagging standby may still have a version that the leader has dropped.
         let (dropped, failure) = self.count_dropped(to, copied, Guarantee::Strong, progress).await;
@@ -446,10 +445,11 @@ impl<H: Host> Operation<'_, H> {
             let error = Error::new(Code::RequestRejected).about(to.to_string()).because(reason);
             return Err(error.caused_by(Cause::DestinationDropsVersions));
         }
-        let Some(error) = failure.filter(|error| !is_read_denied(error)) else { return Ok(()) };
+        let Some(error) = failure else { return Ok(()) };
         let reason =
             format!("{written}, but checking its versions failed ({}), so the source wasn't deleted", error.code());
-        let advice = "delete the source if the destination has all its versions, or move again with overwrite";
+        let advice =
+            "delete the source if the destination has all its versions, or fix the cause and move with overwrite";
         Err(error.about(to.to_string()).because(reason).with_advice(advice))
     }
 
