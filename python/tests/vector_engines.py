@@ -1,4 +1,4 @@
-"""The vector ops for engines, kept credentials, `read_many`, `watch` and `rotate_applied`."""
+"""The vector ops for engines, kept credentials, `read_many`, `watch`, `rotate_with` and `rotate_applied`."""
 
 from __future__ import annotations
 
@@ -15,8 +15,8 @@ from baokit import AsyncClient, BaokitError, Client, Plaintext, SecretValue
 
 Json = dict[str, Any]
 
-OPS = {"read_many", "rotate_applied", "lease", "renew_lease", "revoke_lease", "issue", "transit", "transit_batch", "keep"}
-OPS |= {"kept_current", "kept_refresh", "kept_change", "kept_close", "watch"}
+OPS = {"read_many", "rotate_with", "rotate_applied", "lease", "renew_lease", "revoke_lease", "issue", "transit", "transit_batch"}
+OPS |= {"keep", "kept_current", "kept_refresh", "kept_change", "kept_close", "watch"}
 # The most threads that the blocking runner starts for concurrent calls.
 MAX_THREADS = 500
 
@@ -72,6 +72,8 @@ class Engines:
                 period = None if step["if_older_than"] is None else timedelta(seconds=step["if_older_than"])
                 rotation = client.rotation(step["value"], if_older_than=period)
                 return client.rotate_applied(uri, rotation, SimpleNamespace(**steps))
+            case "rotate_with":
+                return client.rotate_with(uri, client.rotation())
             case "lease":
                 return client.lease(uri)
             case "renew_lease":
@@ -120,6 +122,6 @@ def arguments(item: Json) -> tuple[bytes | str, ...]:
 def record(calls: list[Json], step: Json, name: str, *secrets: SecretValue | None) -> object:
     old, new = (None if it is None else it.expose() for it in (None, *secrets)[-2:])
     calls.append({"step": name, "old": old, "new": new})
-    if name in step["failing"]:
+    if name in step["failing"] or len(calls) - 1 in step["failing_calls"]:
         raise RuntimeError(f"{name} rejected {new}")
     return step["created"] if name == "create" else None

@@ -126,11 +126,15 @@ const OPERATIONS = {
     };
     return items(await Promise.allSettled(step.uris.map(first)), (it) => it);
   },
-  async rotate_applied(client, { uri, value, created, if_older_than, failing }) {
+  async rotate_with(client, step) {
+    const { oldVersion, newVersion } = await client.rotateWith(step.uri);
+    return { old_version: oldVersion, new_version: newVersion };
+  },
+  async rotate_applied(client, { uri, value, created, if_older_than, failing, failing_calls }) {
     const calls = [];
     const record = (step) => (old, next) => {
       calls.push({ step, old: old?.expose() ?? null, new: next.expose() });
-      if (failing.includes(step)) throw new Error(JSON.stringify(next.expose()));
+      if (failing.includes(step) || failing_calls.includes(calls.length - 1)) throw new Error(JSON.stringify(next.expose()));
       return step === "create" ? created : undefined;
     };
     const steps = { apply: record("apply"), test: (next) => record("test")(null, next), undo: record("undo") };

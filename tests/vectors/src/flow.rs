@@ -160,6 +160,11 @@ pub(crate) enum Call {
         if_older_than: Option<u64>,
         #[serde(default)]
         failing: Vec<String>,
+        #[serde(default)]
+        failing_calls: Vec<usize>,
+    },
+    RotateWith {
+        uri: String,
     },
     Lease {
         uri: String,

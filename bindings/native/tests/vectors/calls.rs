@@ -113,6 +113,7 @@ pub(crate) async fn call(client: &Client, step: &Value) -> Result<Value> {
             Ok(items(changes, |change| json!({"version": change.version})))
         }
         "rotate_applied" => Ok(rotation::rotate_applied(client, step).await),
+        "rotate_with" => rotation::rotate_with(client, step).await,
         _ => engines::call(client, step).await,
     }
 }

@@ -1,4 +1,4 @@
-//! The call `rotate_applied`.
+//! The calls `rotate_applied` and `rotate_with`.
 
 use std::sync::Mutex;
 use std::time::Duration;
@@ -8,17 +8,20 @@ use serde_json::{Value, json};
 
 use super::{result_json, strings, text};
 
-/// Records each step, and fails those in `failing`.
+/// Records each step, and fails those in `failing` and `failing_calls`.
 struct Steps {
     failing: Vec<String>,
+    failing_calls: Vec<usize>,
     created: Value,
     calls: Mutex<Vec<Value>>,
 }
 
 impl Steps {
     fn record(&self, step: &str, old: Option<&Secret>, new: &SecretValue) -> Result<(), ApplyError> {
-        self.calls.lock().unwrap().push(json!({"step": step, "old": old.map(Secret::expose), "new": new.expose()}));
-        if self.failing.iter().any(|name| name == step) { Err(ApplyError::new("as scripted")) } else { Ok(()) }
+        let mut calls = self.calls.lock().unwrap();
+        let fails = self.failing.iter().any(|name| name == step) || self.failing_calls.contains(&calls.len());
+        calls.push(json!({"step": step, "old": old.map(Secret::expose), "new": new.expose()}));
+        if fails { Err(ApplyError::new("as scripted")) } else { Ok(()) }
     }
 }
 
@@ -45,7 +48,12 @@ impl Apply for Steps {
 }
 
 pub(crate) async fn rotate_applied(client: &Client, step: &Value) -> Value {
-    let steps = Steps { failing: strings(step, "failing"), created: step["created"].clone(), calls: Mutex::default() };
+    let steps = Steps {
+        failing: strings(step, "failing"),
+        failing_calls: serde_json::from_value(step["failing_calls"].clone()).unwrap(),
+        created: step["created"].clone(),
+        calls: Mutex::default(),
+    };
     let mut rotation = client.rotation();
     if !step["value"].is_null() {
         rotation = rotation.value(&step["value"]);
@@ -62,4 +70,8 @@ pub(crate) async fn rotate_applied(client: &Client, step: &Value) -> Value {
     let mut result = result_json(rotated.map(|rotated| json!(rotated)));
     result["calls"] = steps.calls.into_inner().unwrap().into();
     result
+}
+
+pub(crate) async fn rotate_with(client: &Client, step: &Value) -> baokit::Result<Value> {
+    client.rotate_with(text(step, "uri"), &client.rotation()).await.map(|rotated| json!(rotated))
 }

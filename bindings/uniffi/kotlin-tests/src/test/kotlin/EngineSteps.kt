@@ -1,4 +1,4 @@
-// The vectors' steps for leases, certificates, transit, kept credentials, read_many, watch and rotate_applied.
+// The vectors' steps for leases, certificates, transit, kept credentials, read_many, watch, rotate_with and rotate_applied.
 
 import com.fasterxml.jackson.databind.JsonNode
 import kotlinx.coroutines.async
@@ -14,6 +14,7 @@ import org.baokit.KeptValue
 import org.baokit.Lease
 import org.baokit.Leased
 import org.baokit.Plaintext
+import org.baokit.Rotated
 import org.baokit.RotationSteps
 import org.baokit.Secret
 import org.baokit.SecretValue
@@ -32,6 +33,7 @@ internal class EngineSteps(private val client: Client) {
         return when (val op = step.text("op")) {
             "read_many" -> items(client.readMany(step.strings("uris")), ::secret)
             "watch" -> mapOf("items" to firstVersions(step.strings("uris")))
+            "rotate_with" -> versions(client.rotateWith(uri()))
             "rotate_applied" -> rotateApplied(step)
             "lease" -> leased(client.lease(uri()))
             "renew_lease" -> lease(client.renewLease(uri(), step.text("lease_id")!!, step.duration("increment")))
@@ -103,14 +105,13 @@ internal class EngineSteps(private val client: Client) {
     }
 
     private suspend fun rotateApplied(step: JsonNode): Map<String, Any?> {
-        val recorded = RecordedSteps(step.strings("failing"))
+        val recorded = RecordedSteps(step.strings("failing"), step["failing_calls"].map { it.asInt() })
         val created = (plain(step["created"]) as Map<*, *>?)?.mapKeys { "${it.key}" }
         val steps = if (created == null) recorded else recorded.creating(created)
         val period = step.duration("if_older_than")
         val rotation = client.rotation(plain(step["value"]), mustExist = step.flag("must_exist"), ifOlderThan = period)
         val outcome = try {
-            val rotated = client.rotateApplied(step.text("uri")!!, rotation, steps)
-            mapOf("old_version" to rotated.oldVersion.toLong(), "new_version" to rotated.newVersion.toLong())
+            versions(client.rotateApplied(step.text("uri")!!, rotation, steps))
         } catch (error: BaokitException) {
             described(error)
         }
@@ -121,8 +122,9 @@ internal class EngineSteps(private val client: Client) {
 /** Returns a boolean field, or null if the step doesn't set it. */
 internal fun JsonNode.flag(name: String): Boolean? = get(name)?.takeIf { it.isBoolean }?.booleanValue()
 
-/** Records each step, and fails those in [failing] with a message that quotes the new secret. */
-internal class RecordedSteps(private val failing: List<String>) : RotationSteps {
+/** Records each step, and fails those in [failing] and [failingCalls] with a message that quotes the new secret. */
+internal class RecordedSteps(private val failing: List<String>, private val failingCalls: List<Int> = emptyList()) :
+    RotationSteps {
     val calls = CopyOnWriteArrayList<Map<String, Any?>>()
 
     override suspend fun apply(old: Secret?, new: SecretValue) = record("apply", old, new)
@@ -138,7 +140,7 @@ internal class RecordedSteps(private val failing: List<String>) : RotationSteps 
 
     private fun record(step: String, old: Secret?, new: SecretValue) {
         calls += mapOf("step" to step, "old" to forJson(old?.expose()), "new" to forJson(new.expose()))
-        check(step !in failing) { "$step failed for ${new.exposeJson()}" }
+        check(step !in failing && calls.lastIndex !in failingCalls) { "$step failed for ${new.exposeJson()}" }
     }
 }
 
@@ -147,6 +149,9 @@ private fun <T> items(results: List<Result<T>>, describe: (T) -> Any) =
 
 private fun transitValue(value: Any) =
     mapOf("value" to if (value is Plaintext) value.expose().map { it.toUByte().toInt() } else value)
+
+private fun versions(rotated: Rotated) =
+    mapOf("old_version" to rotated.oldVersion.toLong(), "new_version" to rotated.newVersion.toLong())
 
 private fun lease(lease: Lease) =
     mapOf("lease_id" to lease.leaseId, "lease_duration" to lease.leaseDuration.toLong(), "renewable" to lease.renewable)

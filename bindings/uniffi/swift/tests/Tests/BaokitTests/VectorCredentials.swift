@@ -7,6 +7,7 @@ func callCredentials(_ client: Client, _ step: Value, handles: Log<Kept>) async 
     let (uri, leaseId, names) = (step["uri"].text, step["lease_id"].text, step["certificate"])
     var kept: Kept { handles.items[Int(step["handle"].number ?? 0)] }
     switch step["op"].text {
+    case "rotate_with": return try versions(await client.rotateWith(uri: uri, rotation: client.rotation()))
     case "rotate_applied": return try await rotateApplied(client, step)
     case "lease":
         let leased = try await client.lease(uri: uri)
@@ -90,18 +91,22 @@ private func rotateApplied(_ client: Client, _ step: Value) async throws -> Valu
     let rotation = try client.rotation(
         value: given, mustExist: step["must_exist"].optionalFlag, ifOlderThan: step["if_older_than"].seconds)
     let recorded = ClosureSteps { name, old, new in
+        let isFailingCall = step["failing_calls"].items.contains { $0.number == UInt64(calls.items.count) }
         calls.append(["step": "\(name)", "old": old?.exposeValue() ?? .null, "new": new.exposeValue()])
-        if step["failing"].texts.contains(name) { throw LeakyError() }
+        if isFailingCall || step["failing"].texts.contains(name) { throw LeakyError() }
     }
     let created = step["created"]
     let steps: any RotationSteps = created == .null ? recorded : CreatingSteps(steps: recorded, created: created)
     let result = await caught {
-        let rotated = try await client.rotateApplied(uri: step["uri"].text, rotation: rotation, steps: steps)
-        return try object(["old_version": rotated.oldVersion, "new_version": rotated.newVersion])
+        try versions(await client.rotateApplied(uri: step["uri"].text, rotation: rotation, steps: steps))
     }
     guard case .object(var fields) = result else { return result }
     fields["calls"] = .array(items: calls.items)
     return .object(entries: fields)
+}
+
+private func versions(_ rotated: Rotated) throws -> Value {
+    try object(["old_version": rotated.oldVersion, "new_version": rotated.newVersion])
 }
 
 private func value(_ value: some Encodable) throws -> Value {
