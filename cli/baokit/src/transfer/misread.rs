@@ -9,8 +9,8 @@ use crate::difference;
 use crate::error::{Error, Result};
 use crate::variables::unexpanded_name;
 
-/// A shorter value is assumed not to have been wrapped.
-const MIN_WRAPPED: usize = 12;
+/// Encoders wrap base64 after 60, 64 or 76 characters.
+const MIN_WRAPPED: usize = 60;
 
 /// Returns the lines that look like the end of an unquoted, wrapped base64 value. Its padding makes such a line a
 /// valid assignment, with a part of the secret as the name.

@@ -277,9 +277,24 @@ fn invalid_input_writes_nothing_and_quotes_no_value() {
         (APP, "dotenv", "A=1\nhunter2", "line 2: there is no ="),
         (APP, "dotenv", "A=1\nB='hunter2", "line 2: the value's opening quote"),
         (APP, "dotenv", "A=1\nA=hunter2", "line 2: A is set a second time"),
-        (APP, "dotenv", "KEY=AAAAfirstline\nMIIEhunter2line==", "line 2: this looks like the end"),
-        (APP, "dotenv", "KEY=AAAAfirstline\r\nMIIEhunter2line=\r\n", "line 2: this looks like the end"),
-        (APP, "shell", "export KEY=AAAAfirstline\nhunter2==", "line 2: this looks like the end"),
+        (
+            APP,
+            "dotenv",
+            "KEY=AAAAfirstlineOfSixtyCharactersAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA\nMIIEhunter2line==",
+            "line 2: this looks like the end",
+        ),
+        (
+            APP,
+            "dotenv",
+            "KEY=AAAAfirstlineOfSixtyCharactersAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA\r\nMIIEhunter2line=\r\n",
+            "line 2: this looks like the end",
+        ),
+        (
+            APP,
+            "shell",
+            "export KEY=AAAAfirstlineOfSixtyCharactersAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA\nhunter2==",
+            "line 2: this looks like the end",
+        ),
         (APP, "json", "{\"a\": 1,\n\"b\": 123456789012345678901234567890}", "line 2: OpenBao can't store"),
         (APP, "json", r#"{"a\\":[-9223372036854775809]}"#, "2^53"),
         (APP, "dotenv", "", "no variables"),
@@ -321,9 +336,16 @@ fn folder_is_copied_through_a_secrets_api() {
 }
 
 #[test]
+fn empty_variable_after_a_short_word_is_accepted() {
+    let fixture = Fixture::new();
+    fixture.command(&["import", APP, "--format=dotenv"]).feed("Jwt__Issuer=MyApplication\nJwt__Secret=\n").success();
+    assert_eq!(fixture.get("app"), json!({"Jwt__Issuer": "MyApplication", "Jwt__Secret": ""}));
+}
+
+#[test]
 fn empty_variables_and_quoted_base64_are_accepted() {
     let fixture = Fixture::new();
-    let start = "AAAAfirstline";
+    let start = "AAAAfirstline".repeat(5);
     let text = format!("A={start}\nDEBUG=\nB={start}\nlogLevel=\nC={start}\ns3Url=''\nD='\nE={start}\nQQ==\n'");
     fixture.command(&["import", APP, "--format=dotenv"]).feed(text).success();
     let stored = fixture.get("app");
