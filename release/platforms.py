@@ -142,9 +142,9 @@ def run_in_alpine(packages: Path, name: str) -> None:
 
 
 def try_command(folder: Path, baokit: str) -> None:
-    """Runs `baokit quickstart` on the command's own dev server."""
+    """Runs `baokit quickstart`."""
     run(folder, baokit, "--version", expect=f"baokit {VERSION}")
-    run(folder, baokit, "dev-server", baokit, "quickstart", expect="second-value")
+    run(folder, baokit, "quickstart", expect="second-value")
 
 
 def try_wheel(folder: Path, wheel: Path) -> None:

@@ -26,16 +26,11 @@ def test_quickstart_succeeds_without_configured_server() -> None:
     assert done.stderr == ""
 
 
-def test_quickstart_uses_configured_server(
-    baokit_server: DevServer, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
-) -> None:
+def test_quickstart_ignores_configured_server(baokit_server: DevServer, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("OPENBAO_URL", baokit_server.url)
-    assert main(["quickstart"]) == 1
-    assert "OPENBAO_TOKEN" in capfd.readouterr().err
     monkeypatch.setenv("OPENBAO_TOKEN", baokit_server.root_token)
     assert main(["quickstart"]) == 0
-    assert baokit_server.url in capfd.readouterr().out
-    assert baokit_server.requests
+    assert not baokit_server.requests
 
 
 def test_resolve_sends_no_request(

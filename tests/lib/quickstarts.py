@@ -24,12 +24,12 @@ tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 
 
 def command(part: Part, baokit: Path, version: str) -> None:
-    """Runs `baokit quickstart`, then passes its secret to a process with `baokit run`."""
-    script = '"$0" quickstart && TOKEN="openbao+kv2://secret/baokit/quickstart#token" "$0" run -- printenv TOKEN'
+    """Runs `baokit quickstart`, then writes a secret, and passes it to a process with `baokit run`."""
+    script = '"$0" quickstart && printf third-value | "$0" write secret/app#token && "$0" run --from secret/app printenv TOKEN'
     with tempfile.TemporaryDirectory() as folder:
         part.check("baokit --version", [baokit, "--version"], cwd=folder, expect=says(f"baokit {version}"))
         both = [baokit, "dev-server", "sh", "-c", script, baokit]
-        part.check("baokit quickstart and baokit run", both, cwd=folder, expect=says("second-value"))
+        part.check("baokit quickstart and baokit run", both, cwd=folder, expect=says("third-value"))
 
 
 def python(part: Part, requirement: str | Path, version: str, env: dict[str, str], url: str = "") -> None:

@@ -877,6 +877,15 @@ test("the command dev-server ends with the command that it starts, also with one
   assert.equal(run(process.execPath, "-e", program).status, 7);
 });
 
+test("the commands dev-server and quickstart ignore the variables of a real server", () => {
+  const names = ["OPENBAO_URL", "OPENBAO_NAMESPACE", "BAO_ADDR", "VAULT_ADDR", "HASHICORP_URL", "BAOKIT_SECRETS_API"];
+  const env = Object.fromEntries(names.map((name) => [name, "http://127.0.0.1:1/canary"]));
+  const run = (...words) => spawnSync(process.execPath, ["node_modules/baokit/bin/baokit.js", ...words], { env, encoding: "utf8", timeout: 30_000 });
+  const inherited = run("dev-server", process.execPath, "-p", "JSON.stringify(process.env)").stdout;
+  assert.ok(inherited.includes("OPENBAO_URL") && !inherited.includes("canary"), inherited);
+  assert.match(run("quickstart").stdout, /in-memory server.*still holds first-value/s);
+});
+
 test("an address with a path", async () => {
   const asked = [];
   const fetch = async (url) => {

@@ -31,8 +31,7 @@ Exit status: 0 if there are at most notes, 1 for errors or warnings, 2 if a chec
         #[arg(value_parser = crate::uri::argument)]
         uri: String,
     },
-    /// Writes, reads and rotates secret/baokit/quickstart on the server at OPENBAO_URL, BAO_ADDR or VAULT_ADDR, or else
-    /// on an in-memory server
+    /// Writes, reads and rotates secret/baokit/quickstart on an in-memory server
     Quickstart,
     /// Serves an in-memory OpenBao-compatible server for tests. Never store real secrets in it
     DevServer(dev_server::Arguments),
@@ -48,7 +47,7 @@ pub async fn execute(command: Command, options: &Options, environment: &Environm
         Command::Doctor(arguments) => (doctor::execute(arguments, options, environment).await, CANNOT_RUN),
         Command::DevServer(arguments) => (dev_server::execute(arguments, options).await, CANNOT_RUN),
         Command::Resolve { uri } => (resolve::execute(&uri, options, environment).await.map(|()| 0), FAILURE),
-        Command::Quickstart => (quickstart::execute(options, environment).await.map(|()| 0), FAILURE),
+        Command::Quickstart => (quickstart::execute(options).await.map(|()| 0), FAILURE),
         Command::Completions { shell } => return completions(shell, options).map(|()| 0),
     };
     result.map_err(|error| error.with_exit_code(failure))

@@ -11,16 +11,20 @@ impl DevServer {
     pub fn run(&self, command: &mut Command) -> io::Result<u8> {
         let settings =
             [("OPENBAO_URL", self.url()), ("OPENBAO_TOKEN", self.root_token()), ("TENANT_ALLOWED_MOUNTS", "secret")];
-        // Don't inherit settings meant for another server, such as its namespace or private CA.
-        for (key, _) in std::env::vars_os() {
-            if ["OPENBAO_", "BAO_", "VAULT_", "BAOKIT_SECRETS_API"]
-                .iter()
-                .any(|it| key.to_string_lossy().starts_with(it))
-            {
-                command.env_remove(key);
-            }
+        for (name, _) in std::env::vars_os().filter(|(name, _)| Self::is_server_variable(&name.to_string_lossy())) {
+            command.env_remove(name);
         }
         let status = command.envs(settings).status()?;
         Ok(status.code().and_then(|code| u8::try_from(code).ok()).unwrap_or(1))
+    }
+
+    /// Returns `true` for a variable that could lead a test to a real server, or is meant for one, like its namespace.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_server_variable(name: &str) -> bool {
+        // Windows ignores the case.
+        let name = name.to_ascii_uppercase();
+        name == "BAOKIT_SECRETS_API"
+            || ["OPENBAO_", "BAO_", "VAULT_", "HASHICORP_"].iter().any(|it| name.starts_with(it))
     }
 }

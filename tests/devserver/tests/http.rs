@@ -233,3 +233,13 @@ fn malformed_requests_do_not_panic() {
         }
     }
 }
+
+#[cfg(unix)]
+#[test]
+fn command_inherits_no_variable_of_a_real_server() {
+    let names = ["OPENBAO_NAMESPACE", "BAO_ADDR", "VAULT_ADDR", "HASHICORP_URL", "BAOKIT_SECRETS_API"];
+    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_baokit-devserver"));
+    let output = command.arg("env").envs(names.map(|name| (name, "canary"))).output().unwrap();
+    let inherited = String::from_utf8(output.stdout).unwrap();
+    assert!(inherited.contains("OPENBAO_URL=") && names.iter().all(|name| !inherited.contains(name)));
+}

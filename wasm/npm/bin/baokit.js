@@ -10,14 +10,18 @@ import { BaokitError, Client } from "baokit";
 import { DevServer } from "baokit/testing";
 
 const SECRET = "openbao+kv2://secret/baokit/quickstart";
+/** The variables that could lead a test to a real server. Windows ignores their case. */
+const SERVER_VARIABLE = /^(OPENBAO_|BAO_|VAULT_|HASHICORP_|BAOKIT_SECRETS_API$)/i;
 const HELP = `usage: baokit quickstart              writes, reads and rotates ${SECRET}
-                                       on the server at OPENBAO_URL, BAO_ADDR or VAULT_ADDR, or else on an in-memory server
+                                       on an in-memory server
        baokit dev-server [COMMAND...]  runs an in-memory OpenBao-compatible server on 127.0.0.1:8200 until you stop it.
                                        With COMMAND, uses a free port and stops when the command exits. The command gets
                                        OPENBAO_URL, OPENBAO_TOKEN and TENANT_ALLOWED_MOUNTS`;
 
 async function quickstart() {
-  const client = connect();
+  const { env, fetch } = new DevServer();
+  const client = Client.fromEnv(env, { fetch });
+  show("connect", "an in-memory server");
   const { newVersion } = await client.write(SECRET, { user: "app", token: "first-value" });
   show("write", `${SECRET} is now version ${newVersion}`);
   show("read", await client.read(SECRET));
@@ -27,22 +31,6 @@ async function quickstart() {
   const old = await client.read(`${SECRET}?version=${done.oldVersion}#token`);
   show("old", `version ${done.oldVersion} still holds ${old.exposeString()}`);
   client.close();
-}
-
-/** Returns a client for the server in the environment, or for a new in-memory server if none is configured. */
-function connect() {
-  const options = { allowedMounts: ["secret"], timeout: 5 };
-  try {
-    const client = Client.fromEnv(process.env, options);
-    show("connect", client.settings.nodes.join(", "));
-    return client;
-  } catch (error) {
-    const isUnset = error instanceof BaokitError && error.code === "MISSING_SETTING" && error.subject === "OPENBAO_URL";
-    if (!isUnset) throw error;
-    const { env, fetch } = new DevServer();
-    show("connect", "an in-memory server");
-    return Client.fromEnv(env, { ...options, fetch });
-  }
 }
 
 /** @param {string} name @param {unknown} value */
@@ -65,7 +53,8 @@ async function devServer(command) {
     return;
   }
   const [program, ...args] = command;
-  const child = spawn(program, args, { env: { ...process.env, ...model.env, OPENBAO_URL: url }, stdio: "inherit" });
+  const inherited = Object.fromEntries(Object.entries(process.env).filter(([name]) => !SERVER_VARIABLE.test(name)));
+  const child = spawn(program, args, { env: { ...inherited, ...model.env, OPENBAO_URL: url }, stdio: "inherit" });
   // Keep running until the child exits. Forward only SIGTERM: the terminal sends SIGINT to both processes.
   for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => signal === "SIGTERM" && child.kill(signal));
   try {

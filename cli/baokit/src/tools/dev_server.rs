@@ -7,7 +7,7 @@ use baokit_devserver::DevServer;
 use clap::builder::NonEmptyStringValueParser;
 
 use super::print;
-use crate::connection::{Options, SECRETS_API};
+use crate::connection::Options;
 use crate::environment::Environment;
 use crate::error::{Error, Result};
 
@@ -46,8 +46,7 @@ pub async fn execute(Arguments { port, root_token, command }: Arguments, options
 /// Returns this process's environment, with the settings of `server` instead of those meant for another one.
 fn environment_for(server: &DevServer) -> Environment {
     let mut environment = Environment::of_process();
-    let prefixes = ["OPENBAO_", "BAO_", "VAULT_", SECRETS_API];
-    environment.retain(|name, _| !prefixes.iter().any(|prefix| name.starts_with(prefix)));
+    environment.retain(|name, _| !DevServer::is_server_variable(name));
     let settings =
         [("OPENBAO_URL", server.url()), ("OPENBAO_TOKEN", server.root_token()), ("TENANT_ALLOWED_MOUNTS", "secret")];
     settings.into_iter().for_each(|(name, value)| environment.set(name, value));

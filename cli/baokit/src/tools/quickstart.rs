@@ -1,26 +1,22 @@
-//! `baokit quickstart`: writes, reads and rotates one secret.
-
-use std::time::Duration;
+//! `baokit quickstart`: writes, reads and rotates one secret, on an in-memory server.
 
 use serde_json::json;
 
-use super::{lacks_address, show};
+use super::show;
 use crate::connection::Options;
 use crate::environment::Environment;
-use crate::error::Result;
+use crate::error::{Error, Result};
 
 pub const SECRET: &str = "openbao+kv2://secret/baokit/quickstart";
-const TIMEOUT: Duration = Duration::from_secs(5);
 
-pub async fn execute(options: &Options, environment: &Environment) -> Result<()> {
-    let mut environment = environment.clone();
-    environment.set("TENANT_ALLOWED_MOUNTS", "secret");
-    let in_memory = Options { dev: true, ..Options::default() };
-    let options = if lacks_address(options, &environment) { &in_memory } else { options };
-    let connection = options.connect(&environment, &[SECRET]).await?;
-    let client = connection.client.timeout(TIMEOUT);
-    let nodes: Vec<_> = client.settings().nodes().iter().map(|node| node.as_str()).collect();
-    show("connect", nodes.join(", "))?;
+pub async fn execute(options: &Options) -> Result<()> {
+    if options.secrets_api.is_some() {
+        return Err(Error::usage("quickstart uses only an in-memory server: remove --secrets-api"));
+    }
+    let in_memory = Options { dev: true, seed: options.seed.clone(), seeder: options.seeder, ..Options::default() };
+    let connection = in_memory.connect(&Environment::default(), &[SECRET]).await?;
+    let client = &connection.client;
+    show("connect", "an in-memory server")?;
 
     let written = client.write(SECRET, json!({"user": "app", "token": "first-value"})).await?;
     show("write", format!("{SECRET} is now version {}", written.new_version))?;

@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use rustix::process::Signal;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::support::{self, BINARY, Fixture, Launch};
 
@@ -14,20 +14,14 @@ fn without_server(fixture: &Fixture, arguments: &[&str]) -> Command {
 }
 
 #[test]
-fn quickstart_uses_in_memory_server_if_none_is_configured() {
+fn quickstart_never_uses_a_configured_server() {
     let fixture = Fixture::new();
-    let output = without_server(&fixture, &["quickstart"]).finish().success();
-    assert!(output.ends_with("                 old  version 1 still holds first-value\n"), "{output}");
+    for mut command in [fixture.command(&["quickstart"]), without_server(&fixture, &["quickstart"])] {
+        let output = command.env("BAOKIT_SECRETS_API", fixture.server.url()).finish().success();
+        assert!(output.ends_with("                 old  version 1 still holds first-value\n"), "{output}");
+    }
+    fixture.run(&["quickstart", "--secrets-api", fixture.server.url()]).failure(1, "remove --secrets-api");
     assert!(fixture.server.requests().is_empty());
-}
-
-#[test]
-fn quickstart_uses_bao_login() {
-    let fixture = Fixture::new();
-    fixture.command(&["quickstart"]).env_remove("BAO_TOKEN").finish().failure(1, "BAO_TOKEN");
-    fixture.file(".vault-token", fixture.server.root_token());
-    fixture.command(&["quickstart"]).env_remove("BAO_TOKEN").finish().success();
-    assert_eq!(fixture.get("baokit/quickstart"), json!({"user": "app", "token": "second-value"}));
 }
 
 #[test]
@@ -84,7 +78,11 @@ fn doctor_checks_server_at_url() {
 #[test]
 fn dev_server_runs_command_and_returns_its_status() {
     let fixture = Fixture::new();
-    assert!(fixture.run(&["dev-server", BINARY, "quickstart"]).success().contains("version 1 -> 2"));
+    let mut write = fixture.command(&["dev-server", BINARY, "write", "secret/app#key"]);
+    write.env("OPENBAO_URL", "http://127.0.0.1:1").feed("value").success();
+    let mut print = fixture.command(&["dev-server", "env"]);
+    let printed = print.env("HASHICORP_URL", "canary").env("VAULT_ADDR", "canary").finish().success();
+    assert!(!printed.contains("canary"), "{printed}");
     assert!(fixture.server.requests().is_empty());
     fixture.run(&["dev-server", "--root-token", "t", "sh", "-c", "echo $OPENBAO_TOKEN. >&2; exit 7"]).failure(7, "t.");
     fixture.run(&["dev-server", "./missing"]).failure(2, "can't run");
