@@ -108,13 +108,21 @@ impl Draft {
         if self.urls.is_empty() {
             return Err(missing(format!("{prefix}_URL"), "url").caused_by(Cause::NoAddress));
         }
-        let is_agent = self.urls_key.ends_with("_AGENT_ADDR") || self.urls.iter().all(|node| node.socket().is_some());
+        if !self.urls_key.starts_with(|letter: char| letter.is_ascii_uppercase()) {
+            self.login.release_withheld();
+        }
         if let Some(file) = self.login.take_cli_token_file() {
             let reason = format!("it is the CLI's token file; to read the JWT from a file, set {prefix}_TOKEN_FILE");
             self.warn_ignored(&file.key, &reason);
         }
         self.login.prefix = prefix;
-        let Some((credential, ignored_token)) = self.login.resolve(is_agent)? else {
+        let resolved = self.login.resolve(self.is_agent()).map_err(|error| {
+            self.login.withheld_error().filter(|_| error.code() == Code::MissingSetting).unwrap_or(error)
+        });
+        let Some((credential, ignored_token)) = resolved? else {
+            if let Some(error) = self.login.withheld_error() {
+                return Err(error.caused_by(Cause::CredentialOfOtherServer));
+            }
             let error = missing(format!("{prefix}_TOKEN, or {prefix}_ROLE_ID and {prefix}_SECRET_ID"), "token");
             let error = if has_environment { error.because("no credential is set") } else { error };
             return Err(error.caused_by(Cause::NoCredential));
@@ -146,6 +154,15 @@ impl Draft {
             values: self.values,
             warnings: self.warnings,
         })
+    }
+
+    /// Returns the addresses so far, and the variable or option that set them.
+    pub fn urls(&self) -> (&[Origin], &str) {
+        (&self.urls, &self.urls_key)
+    }
+
+    pub fn is_agent(&self) -> bool {
+        self.urls_key.ends_with("_AGENT_ADDR") || self.urls.iter().all(|node| node.socket().is_some())
     }
 
     /// Rejects settings that don't apply to a Secrets API client, and Secrets API settings on any other client.

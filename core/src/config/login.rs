@@ -26,6 +26,8 @@ pub(super) const SECRET_ID_SOURCES: [&str; 3] = ["secret_id_file", "wrapped_secr
 pub(super) struct LoginSettings {
     /// The raw values, each with the name of its setting.
     values: Vec<(&'static str, RawSetting)>,
+    /// The credentials in variables that are meant for another server, in order of precedence.
+    withheld: Vec<Withheld>,
     /// A complete credential that was set in code.
     pub credential: Option<Credential>,
     pub jwt_function: Option<Loader>,
@@ -37,6 +39,15 @@ pub(super) struct LoginSettings {
     pub github_token: Option<RawSetting>,
     /// The prefix of variable names in errors, such as `OPENBAO`.
     pub prefix: &'static str,
+}
+
+/// A credential such as `VAULT_TOKEN`, if `VAULT_ADDR` names another server than the client's.
+#[derive(Clone, Debug)]
+struct Withheld {
+    name: &'static str,
+    raw: RawSetting,
+    /// Both addresses, with their variables.
+    addresses: String,
 }
 
 fn is_credential(name: &str) -> bool {
@@ -53,15 +64,45 @@ impl LoginSettings {
         if !raw.is_variable() && is_credential(name) {
             self.discard_env_credentials(name);
         }
+        self.replace(name, raw);
+        Ok(())
+    }
+
+    fn replace(&mut self, name: &'static str, raw: RawSetting) {
         self.values.retain(|(known, _)| *known != name);
         self.values.push((name, raw));
-        Ok(())
+    }
+
+    fn retain(&mut self, is_kept: impl Fn(&str, &RawSetting) -> bool) {
+        self.values.retain(|(name, raw)| is_kept(name, raw));
+        self.withheld.retain(|withheld| is_kept(withheld.name, &withheld.raw));
+    }
+
+    /// Sets a credential aside, because it is meant for another server. `addresses` names both servers.
+    pub fn withhold(&mut self, name: &'static str, raw: RawSetting, addresses: String) {
+        self.withheld.push(Withheld { name, raw, addresses });
+    }
+
+    /// Applies the withheld credentials after all, because code has chosen the address.
+    pub fn release_withheld(&mut self) {
+        while let Some(Withheld { name, raw, .. }) = self.withheld.pop() {
+            if self.get(name).is_none_or(RawSetting::is_variable) {
+                self.replace(name, raw);
+            }
+        }
+    }
+
+    /// Returns the error for a missing credential, if one was withheld.
+    pub fn withheld_error(&self) -> Option<Error> {
+        let Withheld { name, raw, addresses } = self.withheld.first()?;
+        let error = self.missing_error(name).because(format!("{} is for {addresses}", raw.key));
+        Some(error.with_advice("set a credential for that server, or unset the address that you don't mean"))
     }
 
     /// Sets a complete credential from code, and discards the other login settings. Only `inline` and an
     /// `auth_namespace` that was set in code are kept, because they apply to any credential.
     pub fn put_credential(&mut self, credential: Credential) {
-        self.values.retain(|(name, raw)| *name == "auth_namespace" && !raw.is_variable());
+        self.retain(|name, raw| name == "auth_namespace" && !raw.is_variable());
         self.credential = Some(credential);
         self.jwt_function = None;
     }
@@ -69,7 +110,7 @@ impl LoginSettings {
     /// Discards the login settings so far, because a cloud login set in code replaces them. Keeps the cloud options,
     /// such as `aws_region`, and an `auth_namespace` that was set in code.
     pub fn prepare_cloud_login(&mut self) {
-        self.values.retain(|(name, raw)| match *name {
+        self.retain(|name, raw| match name {
             "aws_region" | "aws_server_id" | "identity_client_id" | "identity_url" => true,
             "auth_namespace" => !raw.is_variable(),
             _ => false,
@@ -101,15 +142,17 @@ impl LoginSettings {
                 companion == Some(name) || !is_credential(name)
             }
         };
-        self.values.retain(|(name, raw)| !raw.is_variable() || is_kept(name));
+        self.retain(|name, raw| !raw.is_variable() || is_kept(name));
         self.credential = None;
     }
 
     /// Returns `true` if there is a complete AppRole (role ID and secret ID), or a token and no part of an AppRole.
+    /// A withheld one counts, or another tool's `VAULT_AUTH_METHOD` would replace it.
     pub fn has_token_or_app_role(&self) -> bool {
-        let has_role_id = self.has("role_id");
-        let has_secret_id = self.has("secret_id") || SECRET_ID_SOURCES.iter().any(|name| self.has(name));
-        has_role_id == has_secret_id && (has_role_id || self.has("token"))
+        let has = |name: &str| self.has(name) || self.withheld.iter().any(|withheld| withheld.name == name);
+        let has_role_id = has("role_id");
+        let has_secret_id = has("secret_id") || SECRET_ID_SOURCES.into_iter().any(has);
+        has_role_id == has_secret_id && (has_role_id || has("token"))
     }
 
     /// Removes and returns `BAO_TOKEN_PATH` or `VAULT_TOKEN_PATH`, if the login gets its JWT from another source. These

@@ -8,7 +8,7 @@ use zeroize::Zeroizing;
 
 use super::draft::{Draft, invalid, variable_prefix};
 use super::table::{Kind, SETTINGS, Setting};
-use super::{Pem, parse};
+use super::{Origin, Pem, parse};
 use crate::error::{Code, Error, Result};
 use crate::uri::Provider;
 
@@ -213,7 +213,14 @@ fn read_settings(draft: &mut Draft, lookup: Lookup<'_>) -> Result<()> {
 /// Reads the first of the setting's variables that is set.
 pub(super) fn read_first(draft: &mut Draft, variables: &Variables<'_>, setting: &Setting) -> Result<()> {
     let Some(found) = variables.find_first(setting.variables, setting.kind) else { return Ok(()) };
-    let own = variables.prefixes[0];
+    let [own, others @ ..] = variables.prefixes;
+    if let Some(prefix) = others.into_iter().find(|prefix| setting.is_credential && found.key.starts_with(prefix))
+        && let Some(reason) = other_server(draft, variables, prefix)
+    {
+        draft.login.withhold(setting.name, found, reason);
+        let lookup = |name: &str| (variables.lookup)(name).filter(|_| !name.starts_with(prefix));
+        return read_first(draft, &Variables { lookup: &lookup, ..*variables }, setting);
+    }
     let is_set = |name| variables.get_non_empty(&format!("{own}_{name}")).is_some();
     let uses_token_or_app_role =
         || draft.login.has_token_or_app_role() && !is_set("IDENTITY") && !is_set("PASSWORD_FILE");
@@ -227,6 +234,27 @@ pub(super) fn read_first(draft: &mut Draft, variables: &Variables<'_>, setting: 
         return Ok(());
     }
     draft.put(setting, found)
+}
+
+/// Says why the credentials with `prefix` are for another server, if that prefix names one that isn't among the nodes.
+fn other_server(draft: &Draft, variables: &Variables<'_>, prefix: &str) -> Option<String> {
+    // An agent forwards requests to the server that `BAO_ADDR` names.
+    if draft.is_agent() {
+        return None;
+    }
+    let get = |suffix: &str| variables.get_non_empty(&format!("{prefix}_{suffix}"));
+    let server = get("URL").or_else(|| get("ADDR"))?;
+    let origins = |found: &RawSetting| -> Vec<_> {
+        parse::list(&found.value).into_iter().flatten().filter_map(|url| Origin::parse(url).ok()).collect()
+    };
+    let (nodes, nodes_key) = draft.urls();
+    let mut named = ["URL", "ADDR", "AGENT_ADDR"].into_iter().filter_map(get).flat_map(|found| origins(&found));
+    if named.any(|origin| nodes.iter().any(|node| node.is_same_server(&origin))) {
+        return None;
+    }
+    // An invalid address isn't shown, because it may contain a password.
+    let address = origins(&server).first().map(|origin| format!(" ({origin})")).unwrap_or_default();
+    Some(format!("{}{address}, but the client uses {nodes_key} ({})", server.key, nodes.first()?))
 }
 
 /// Reads the setting's variable only with baokit's own prefix, such as `OPENBAO_`. Other tools give names such as

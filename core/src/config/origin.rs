@@ -170,6 +170,15 @@ impl Origin {
             || host.ends_with(".localhost")
             || host.parse::<Ipv4Addr>().is_ok_and(|address| address.is_loopback())
     }
+
+    /// Returns `true` if both are equal, or differ only in how they name this machine.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_same_server(&self, other: &Self) -> bool {
+        let is_local = |origin: &Self| origin.is_loopback() && origin.socket().is_none();
+        let has_same_endpoint = (self.scheme, self.port, self.prefix()) == (other.scheme, other.port, other.prefix());
+        self == other || (is_local(self) && is_local(other) && has_same_endpoint)
+    }
 }
 
 /// Parses the origin at the start of `text`. The remainder is empty or starts with `/`, `?` or `#`.

@@ -10,6 +10,8 @@ pub enum Cause {
     NoAddress,
     /// No token or login is set.
     NoCredential,
+    /// The only token or login is in the variables of another server.
+    CredentialOfOtherServer,
     /// A variable sets a role ID, but none sets a secret ID.
     NoSecretId,
     /// The client reads variables, and no mount is allowed.
@@ -67,6 +69,7 @@ impl Cause {
     pub(super) const ALL: &[Self] = &[
         Self::NoAddress,
         Self::NoCredential,
+        Self::CredentialOfOtherServer,
         Self::NoSecretId,
         Self::NoMounts,
         Self::RulePrefix,

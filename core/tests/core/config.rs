@@ -46,6 +46,24 @@ fn setters_are_equivalent_to_variables_and_override_them() {
 }
 
 #[test]
+fn credential_of_another_server_applies_to_an_address_from_code() {
+    let variables =
+        [("OPENBAO_URL", "https://a.example"), ("VAULT_ADDR", "https://b.example"), ("VAULT_TOKEN", "variable")];
+    let lookup = |name: &str| variables.iter().find(|it| it.0 == name).map(|it| it.1.to_owned());
+    let builder = || SettingsBuilder::from_lookup(Provider::OpenBao, lookup);
+    let error = build_error(builder());
+    assert!(error.code() == Code::MissingSetting && error.to_string().contains("https://b.example"), "{error}");
+
+    let token = |builder: SettingsBuilder| match builder.url("https://c.example").build().unwrap().credential() {
+        Some(Credential::Token(token)) => token.expose_secret().to_owned(),
+        _ => String::new(),
+    };
+    assert_eq!(token(builder()), "variable");
+    assert_eq!(token(builder().credential(Credential::token("code"))), "code");
+    assert_eq!(token(with_options(builder(), &[("token", "option")])), "option");
+}
+
+#[test]
 fn first_invalid_setting_is_reported() {
     let error = build_error(builder().pool_size(0).max_concurrent(0).urls(["x"]));
     assert_eq!(error.subject(), Some("pool_size"));
