@@ -13,8 +13,10 @@
 //! ```
 
 mod mistake;
+mod setting;
 
-pub use self::mistake::{Mistake, find_missing_scheme, find_mistake};
+pub use self::mistake::{Mistake, find_broken, find_broken_placeholder, find_missing_scheme, find_mistake};
+pub use self::setting::{classify_setting, is_evident, missing_key_error, reject_unexpanded};
 use crate::uri::{Engine, MAX_LENGTH};
 
 const OPTIONAL_PREFIX: &str = "optional:";
@@ -46,7 +48,9 @@ pub struct Reference<'a> {
 /// Classifies a string, in linear time.
 #[must_use]
 pub fn classify(text: &str) -> Kind<'_> {
-    match Reference::parse(text) {
+    // A title such as "OpenBao+Traefik in compose" only starts like a reference.
+    let starts_with_uri = || text.split_whitespace().next().is_some_and(|word| word.contains("://"));
+    match Reference::parse(text).filter(|_| starts_with_uri() || is_one_word(text)) {
         Some(reference) => Kind::Reference(reference),
         None if placeholders(text).next().is_some() => Kind::Placeholder,
         None => find_mistake(text).map_or(Kind::Text, Kind::Mistake),
@@ -70,6 +74,20 @@ pub fn placeholders(text: &str) -> impl Iterator<Item = (usize, &str)> {
 /// braces also count as `{{`.
 fn find_opening_braces(text: &str) -> impl Iterator<Item = (usize, &str)> {
     text.match_indices('{').filter_map(|(open, _)| Some((open, text.get(open..)?.strip_prefix("{{")?.trim_start())))
+}
+
+/// Returns `true` if `text` has whitespace only at its ends, inside `{{ }}`, and around the filters at its end.
+fn is_one_word(text: &str) -> bool {
+    let mut text = text.trim();
+    let is_filter = |name: &str| name.trim().trim_end_matches(['"', '\'']).chars().all(is_scheme_char);
+    while let Some((before, _)) = text.rsplit_once('|').filter(|(_, name)| is_filter(name)) {
+        text = before.trim_end();
+    }
+    // An env loader that takes `#` for a comment leaves a placeholder unclosed.
+    let mut parts = text.split("{{");
+    let before_braces = parts.next();
+    let after_braces = parts.filter_map(|part| Some(part.split_once("}}")?.1));
+    !before_braces.into_iter().chain(after_braces).any(|part| part.contains(char::is_whitespace))
 }
 
 impl<'a> Reference<'a> {

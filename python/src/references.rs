@@ -1,19 +1,30 @@
 //! Core's rules for references, for `resolve_references` and the pydantic source.
 
 use baokit::Secret;
-use baokit_core::reference::{Kind, classify, is_own_setting};
+use baokit_core::reference::{Kind, classify, classify_setting, is_own_setting};
 use pyo3::prelude::*;
 use pyo3::types::PyString;
 
 use crate::arguments::Uris;
 use crate::client::Client;
+use crate::errors::raise;
 use crate::results::Blocking;
 
 /// Returns the kind of a string, and the advice for a mistake.
 #[pyfunction]
 pub fn _classify(text: &Bound<'_, PyString>) -> (&'static str, Option<String>) {
     // A variable that isn't UTF-8 has surrogates.
-    match classify(&text.to_string_lossy()) {
+    describe(classify(&text.to_string_lossy()))
+}
+
+/// Classifies a setting's value, and raises the error for one that must stop the start.
+#[pyfunction]
+pub fn _classify_setting(text: &Bound<'_, PyString>, is_variable: bool) -> PyResult<(&'static str, Option<String>)> {
+    classify_setting(&text.to_string_lossy(), is_variable).map(describe).map_err(|error| raise(text.py(), error))
+}
+
+fn describe(kind: Kind<'_>) -> (&'static str, Option<String>) {
+    match kind {
         Kind::Reference(reference) if reference.issuer().is_some() => ("lease", None),
         Kind::Reference(_) => ("reference", None),
         Kind::Placeholder => ("placeholder", None),

@@ -100,7 +100,14 @@ def test_resolver_case(
         assert caught.value.__cause__.code == case["code"] and case.get("says", "") in str(caught.value)
     else:
         assert resolve(*arguments) == ({"key": case["value"]} if "value" in case else {})
-    assert len(caplog.messages) == ("warns" in case) and case.get("warns", "") in caplog.text
+    assert not caplog.messages
+
+
+@pytest.mark.parametrize("uri", ['"openbao+kv2://secret/app#token"', "vault+kv2://secret/app#token", "secret/app#token"])
+def test_broken_binding_fails_before_any_request(uri: str, baokit_server: DevServer) -> None:
+    with Client.from_env(baokit_server.env) as client, pytest.raises(SettingsError, match="INVALID_URI.*broken"):
+        from_pydantic(client, uri, True)
+    assert not baokit_server.requests
 
 
 DERIVED = [

@@ -64,7 +64,7 @@ def test_certificate_is_replaced_before_it_expires(vault: Server, tmp_path: Path
     env = vault.environment(tmp_path, VAULT_TOKEN="root", SERIAL="openbao+pki://pki/web?common_name=a.test#serial_number")
     serials = tmp_path / "serials"
     serials.touch()
-    command = [os.environ["BAOKIT"], "run", "sh", "-c", "echo $SERIAL >> serials; exec sleep 300"]
+    command = [os.environ["BAOKIT"], "run", "--render-all", "sh", "-c", "echo $SERIAL >> serials; exec sleep 300"]
     with subprocess.Popen(command, env=env, cwd=tmp_path) as run:
         try:
             wait_until(lambda: run.poll() is not None or len(set(serials.read_text().split())) > 1)

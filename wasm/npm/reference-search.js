@@ -1,9 +1,10 @@
 // Finds the references in an object, and warns about those that can't be replaced. Core classifies each string.
 
+import { BaokitError } from "./error.js";
 import { warn } from "./host.js";
 import { mistake } from "./shapes.js";
 import { TextDecoder } from "./text.js";
-import { classify, isOwnSetting } from "./wasm/baokit.js";
+import { classify, classifySetting, isOwnSetting } from "./wasm/baokit.js";
 
 const MAX_DEPTH = 64;
 const MAX_VALUES = 1_000_000;
@@ -11,11 +12,12 @@ const MAX_VALUES = 1_000_000;
 const MAX_BYTES = 65_536;
 
 /**
- * @typedef {object} Slot A reference, or a string with a placeholder.
+ * @typedef {object} Slot A reference, which may be broken.
  * @property {any} container
  * @property {string} key
  * @property {string} name The keys that lead to it, joined by dots.
- * @property {string | undefined} reference Absent for a placeholder.
+ * @property {string} reference
+ * @property {BaokitError | undefined} error Why the reference is broken.
  * @property {boolean} isOptional
  */
 
@@ -27,6 +29,24 @@ function isContainer(value) {
   if (typeof value !== "object" || value === null) return false;
   const prototype = Object.getPrototypeOf(value);
   return Array.isArray(value) || prototype === null || Object.getPrototypeOf(prototype) === null;
+}
+
+/** @param {unknown} value */
+export function isEnvironment(value) {
+  return value === /** @type {any} */ (globalThis).process?.env;
+}
+
+/**
+ * @param {string} value @param {boolean} isVariable
+ * @returns {{ kind?: string, advice?: string, error?: BaokitError }}
+ */
+function inspect(value, isVariable) {
+  try {
+    return classifySetting(value, isVariable);
+  } catch (error) {
+    if (error instanceof BaokitError) return { error };
+    throw error;
+  }
 }
 
 /**
@@ -53,12 +73,12 @@ export function search(settings, literal) {
     for (const [key, value] of entries) {
       const name = prefix + key;
       if (literal.has(name) || isOwnSetting(key) || (key === "CREDENTIAL" && container.ENGINE === "baokit.django")) continue;
-      const { kind, advice } = typeof value === "string" ? classify(value) : { kind: undefined, advice: undefined };
+      const { kind, advice, error } = typeof value === "string" ? inspect(value, isEnvironment(container)) : {};
       if (isContainer(value)) {
         visit(value, `${name}.`, depth + 1);
         if (!Array.isArray(value)) others.push([name, Object.keys(value)]);
-      } else if (kind === "reference" || kind === "optional" || kind === "placeholder") {
-        slots.push({ container, key, name, reference: kind === "placeholder" ? undefined : value, isOptional: kind === "optional" });
+      } else if (kind === "reference" || kind === "optional" || error) {
+        slots.push({ container, key, name, reference: value, error, isOptional: kind === "optional" });
       } else if (advice) {
         warn(`${name} isn't a reference, and stays as it is: if it means a secret, ${advice}`);
       } else {

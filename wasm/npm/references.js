@@ -3,7 +3,7 @@
 import { BaokitError } from "./error.js";
 import { warn } from "./host.js";
 import { checkOptions } from "./options.js";
-import { search } from "./reference-search.js";
+import { isEnvironment, search } from "./reference-search.js";
 import { mistake, wrong } from "./shapes.js";
 
 /** @typedef {import("./reference-search.js").Slot} Slot */
@@ -28,19 +28,19 @@ export async function resolve(api, settings, options) {
   const slots = search(settings, new Set(literal));
   requireWritable(slots);
   /** @type {Map<Slot, Result>} */
-  const results = new Map(slots.map((slot) => [slot, rejection(slot)]));
-  const pending = slots.filter((slot) => !results.get(slot));
-  if (pending.length > 0) {
+  const results = new Map(slots.map((slot) => [slot, slot.error]));
+  throwFailures(results);
+  if (slots.length > 0) {
     let temporary;
     try {
       temporary = client ? undefined : api.Client.fromEnv();
-      const reads = await api.readReferences(client ?? temporary, pending.map((slot) => slot.reference));
-      for (const [index, slot] of pending.entries()) {
+      const reads = await api.readReferences(client ?? temporary, slots.map((slot) => slot.reference));
+      for (const [index, slot] of slots.entries()) {
         results.set(slot, reads[index].reason ?? toResult(reads[index].value, isEnvironment(slot.container)));
       }
     } catch (error) {
       if (!(error instanceof BaokitError)) throw error;
-      for (const slot of pending) results.set(slot, error);
+      for (const slot of slots) results.set(slot, error);
     } finally {
       await temporary?.logOut({ timeout: REVOKE_SECONDS }).catch((/** @type {Error} */ error) => {
         warn(`could not revoke the token, which stays valid until it expires: ${error.message}`);
@@ -62,11 +62,6 @@ function isObject(value) {
   return Object.prototype.toString.call(value) === "[object Object]";
 }
 
-/** @param {unknown} value */
-function isEnvironment(value) {
-  return value === /** @type {any} */ (globalThis).process?.env;
-}
-
 /** @param {Slot[]} slots */
 function requireWritable(slots) {
   const fixed = slots.filter(({ container, key, isOptional }) => {
@@ -76,12 +71,6 @@ function requireWritable(slots) {
     return !property?.writable || (isOptional && !property.configurable);
   });
   if (fixed.length > 0) throw mistake(`can't resolve ${fixed.map((it) => it.name).join(", ")}: the key is read-only; pass a copy`);
-}
-
-/** Returns the error for a placeholder. @param {Slot} slot */
-function rejection({ reference }) {
-  if (reference !== undefined) return undefined;
-  return failure("INVALID_URI", "the value has a placeholder", "fill it with `baokit run`, or list the key in literal");
 }
 
 /** @param {any} secret @param {boolean} isVariable @returns {Result} */

@@ -1,7 +1,7 @@
 //! Core's rules for references, for `npm/references.js`.
 
 use baokit_core::reference::{self, Kind};
-use baokit_wasm_host::Promise;
+use baokit_wasm_host::{Promise, js_error};
 use wasm_bindgen::prelude::*;
 use zeroize::Zeroizing;
 
@@ -13,8 +13,17 @@ use crate::shapes::Uris;
 #[wasm_bindgen]
 pub fn classify(text: String) -> Result<JsValue, JsValue> {
     // Any setting may be a secret, so the module's copy is wiped.
-    let text = Zeroizing::new(text);
-    let (kind, advice) = match reference::classify(&text) {
+    describe(reference::classify(&Zeroizing::new(text)))
+}
+
+/// Classifies a setting's value, and throws the error for one that must stop the start.
+#[wasm_bindgen(js_name = classifySetting)]
+pub fn classify_setting(text: String, is_variable: bool) -> Result<JsValue, JsValue> {
+    describe(reference::classify_setting(&Zeroizing::new(text), is_variable).map_err(js_error)?)
+}
+
+fn describe(kind: Kind<'_>) -> Result<JsValue, JsValue> {
+    let (kind, advice) = match kind {
         Kind::Reference(reference) if reference.is_optional => ("optional", None),
         Kind::Reference(_) => ("reference", None),
         Kind::Placeholder => ("placeholder", None),

@@ -68,18 +68,18 @@ for (const shared of cases) {
   });
 }
 
-for (const { name, uri, optional, value, code, says, warns } of JSON.parse(readFileSync("resolvers.json", "utf8")).cases) {
+for (const { name, uri, optional, value, code, says } of JSON.parse(readFileSync("resolvers.json", "utf8")).cases) {
   test(`all resolvers: ${name}`, async (t) => {
     const warn = t.mock.method(console, "warn", () => {});
     const result = resolveReferences({ key: optional ? `optional:${uri}` : uri }, { client: connect() });
     if (code) await assert.rejects(result, (error) => error.code === code && error.message.includes(says ?? ""));
     else assert.deepEqual(await result, value === undefined ? {} : { key: value });
-    assert.deepEqual(warn.mock.calls.map((it) => it.arguments[0].includes(warns)), warns ? [true] : []);
+    assert.equal(warn.mock.callCount(), 0);
   });
 }
 
 const DERIVED = [
-  `amqp://user:${TOKEN}@mq/`,
+  `Bearer ${TOKEN}`,
   Buffer.from(TOKEN),
   new TextEncoder().encode(TOKEN).buffer,
   new Set([TOKEN, `${TOKEN}2`]),

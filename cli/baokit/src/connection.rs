@@ -1,6 +1,7 @@
 //! Creates the client from the environment, the `bao` CLI's login, a Secrets API or an in-memory server.
 
 mod bao_login;
+pub mod conflict;
 mod destination;
 pub mod mounts;
 mod own_login;
@@ -122,6 +123,7 @@ impl Options {
 
     /// Falls back to what `bao login` stored if the environment has no credential, and to `bao`'s default address.
     fn with_bao_login(&self, environment: &Environment, provider: Provider) -> Result<Connection> {
+        conflict::reject(environment, provider)?;
         // An invalid configuration is reported only if its token is needed.
         let login = BaoLogin::configured(environment, provider);
         // As in `bao`, a token helper takes the place of the token file.
@@ -155,10 +157,13 @@ impl Options {
                     login.ok().filter(|login| source == token::Source::Agent && login.may_exist()).map(stored);
                 Ok(Connection { client, server: None, fallback })
             }
-            Err(error) if error.known_cause() == Some(Cause::NoCredential) => {
+            Err(error) if matches!(error.known_cause(), Some(Cause::NoCredential | Cause::CredentialOfOtherServer)) => {
                 match stored(login?).client(self.follows_login)? {
                     Some(client) => Ok(Connection { client, server: None, fallback: None }),
-                    None => Err(not_configured(provider, lacks_address)),
+                    None if error.known_cause() == Some(Cause::NoCredential) => {
+                        Err(not_configured(provider, lacks_address))
+                    }
+                    None => Err(error.into()),
                 }
             }
             Err(error) => Err(error.into()),

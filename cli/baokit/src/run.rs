@@ -23,6 +23,7 @@ mod sources;
 mod supervisor;
 mod surprises;
 mod template;
+mod treatment;
 mod waiting;
 
 use std::collections::BTreeSet;
@@ -30,13 +31,13 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::connection::{Connection, Inherited, Options};
+use crate::connection::{Connection, Inherited, Options, mounts};
 use crate::environment::Environment;
 use crate::error::{Error, Result};
 use delivery::{Layout, Naming};
 use early_exit::EarlyExit;
 use files::{Access, Files};
-use layers::Layers;
+use layers::{Layers, Loaded};
 use masks::Masks;
 use outputs::Output;
 use passed_token::PassedToken;
@@ -51,7 +52,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_DURATION: Duration = Duration::from_secs(24 * 60 * 60);
 
 const AFTER_HELP: &str = "\
-A variable that holds a URI gets the secret's value:
+A URI gets the secret's value, in an env file or in an inherited variable that --render names:
 
   DB_PASSWORD='openbao+kv2://secret/db#password'
   DB_JSON='openbao+kv2://secret/db | json'               (all keys)
@@ -113,8 +114,8 @@ pub async fn execute(arguments: Arguments, options: &mut Options, mut environmen
     let early_exit = EarlyExit::enable()?;
     // An env file doesn't get to claim that this is GitHub Actions.
     let masks = arguments.mask.then(|| Masks::new(&environment)).transpose()?;
-    options.inherited = Some(Inherited::of(&environment));
-    let (outputs, expanded) = arguments.layers.load(&mut environment)?;
+    let inherited = Inherited::of(&environment);
+    let Loaded { outputs, expanded, named } = arguments.layers.load(&mut environment)?;
     let mut wanted = References::new();
     for output in &outputs {
         for reference in output.references() {
@@ -133,6 +134,8 @@ pub async fn execute(arguments: Arguments, options: &mut Options, mut environmen
 
     options.follows_login = can_change;
     let uris: Vec<_> = wanted.keys().map(|reference| reference.as_given()).collect();
+    inherited.yield_to_env_files(&mut environment, &named, mounts::provider(&uris)?);
+    options.inherited = Some(inherited);
     let mut waiting = None;
     let connection = match uris.is_empty() && !options.dev && !arguments.pass_token {
         true => None,

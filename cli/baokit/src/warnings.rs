@@ -24,7 +24,7 @@ impl Log for Warnings {
     fn log(&self, record: &Record<'_>) {
         if self.enabled(record.metadata()) {
             let message = record.args().to_string();
-            let is_once = record.target() == ONCE || message.starts_with("OPTIONAL_SECRET_MISSING");
+            let is_once = record.target() == ONCE;
             if is_once && !PRINTED.lock().unwrap_or_else(PoisonError::into_inner).insert(message.clone()) {
                 return;
             }

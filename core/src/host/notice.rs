@@ -133,15 +133,6 @@ notices! {
     /// Unless a leader was just deposed, run `baokit doctor` with the same address: it shows whether a proxy removes
     /// `X-Vault-Index`, or the server's version is the cause.
     LeaderBypassed = "LEADER_BYPASSED",
-    /// An optional reference found nothing, probably because of a mistake in its URI.
-    ///
-    /// Correct the URI. The message names the likely mistake.
-    OptionalSecretMissing = "OPTIONAL_SECRET_MISSING" {
-        /// The URI.
-        uri: &'a str,
-        /// The likely mistake.
-        hint: &'a str,
-    },
     /// The cache has begun to serve expired values, as `cache_stale_if_error` allows. It is reported again only after a
     /// secret was read from the server, and at most once a minute.
     ///
@@ -298,9 +289,6 @@ impl fmt::Display for Notice<'_> {
                 "changes may start from an outdated copy of a secret, and bring back a destroyed value, because a \
                  policy, a proxy or an old standby blocks strong reads; allow response wrapping and sys/wrapping/",
             ),
-            Self::OptionalSecretMissing { uri, hint } => {
-                write!(f, "{uri} is left unset: {hint}")
-            }
             Self::StaleValues { code } => write!(
                 f,
                 "the cache serves expired values, because a refresh failed with {code}; they may miss changes by other \

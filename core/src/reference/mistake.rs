@@ -1,8 +1,8 @@
 //! Finds text that was probably meant as a reference to a secret, but wouldn't be replaced by its value.
 
 use super::{
-    BYTE_ORDER_MARK, MAX_SCHEME_LEN, OPTIONAL_PREFIX, Reference, find_opening_braces, has_provider, is_scheme_char,
-    split_scheme,
+    BYTE_ORDER_MARK, MAX_SCHEME_LEN, OPTIONAL_PREFIX, Reference, find_opening_braces, has_provider, is_one_word,
+    is_scheme_char, split_scheme,
 };
 
 const EXPECTED_FORMAT: &str = "openbao+kv2://MOUNT/PATH#KEY";
@@ -21,19 +21,72 @@ pub struct Mistake {
     /// Whether the URI is correct and only lacks `{{ }}`. This happens when one setting is built from another that
     /// holds a reference.
     pub is_bare: bool,
+    /// Whether the text can't be meant for another tool, such as Kong, 1Password or an Agent.
+    is_certain: bool,
+}
+
+impl Mistake {
+    /// Returns the reason for the error about a broken reference.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn describe(&self) -> String {
+        format!("the reference is broken: {}", self.advice)
+    }
+
+    fn certain(advice: impl Into<String>) -> Self {
+        Self { is_certain: true, ..Self::possible(advice) }
+    }
+
+    fn possible(advice: impl Into<String>) -> Self {
+        Self { offset: 0, advice: advice.into(), is_bare: false, is_certain: false }
+    }
+
+    fn at(self, offset: usize) -> Self {
+        Self { offset, ..self }
+    }
 }
 
 /// Returns a mistake in `text`, if there is one. The text is treated as a template, so a reference outside `{{ }}`
 /// counts as a mistake.
 #[must_use]
 pub fn find_mistake(text: &str) -> Option<Mistake> {
-    let whole = check_word(text.trim_start_matches(BYTE_ORDER_MARK)).map(|advice| (0, advice));
-    let braces = || find_opening_braces(text).find_map(|(offset, inside)| Some((offset, check_placeholder(inside)?)));
-    match whole.or_else(braces).or_else(|| text.match_indices(':').find_map(|(end, _)| check_word_at(text, end))) {
-        Some((offset, advice)) => Some(Mistake { offset, advice, is_bare: false }),
-        None => find_missing_scheme(text, USUAL_MOUNT)
-            .or_else(|| text.match_indices("://").find_map(|(end, _)| check_bare_reference(text, end))),
+    mistakes(text).next()
+}
+
+/// Returns the mistake that makes a value a broken reference, which must not reach an application. Only a single word
+/// can be one: longer text may be a commit message or a command line that mentions a URI.
+#[doc(hidden)]
+#[must_use]
+pub fn find_broken(value: &str) -> Option<Mistake> {
+    if !is_one_word(value) || Reference::parse(value).is_some() {
+        return None;
     }
+    mistakes(value.trim()).find(|it| it.is_certain)
+}
+
+/// Returns the first placeholder of a template that is meant for baokit, but malformed.
+#[doc(hidden)]
+#[must_use]
+pub fn find_broken_placeholder(template: &str) -> Option<Mistake> {
+    malformed_placeholders(template).find(|it| it.is_certain)
+}
+
+/// Finds all mistakes, the most specific first.
+fn mistakes(text: &str) -> impl Iterator<Item = Mistake> {
+    let start = text.trim_start_matches(BYTE_ORDER_MARK);
+    let last_key = text.trim_end_matches('#').rfind('#');
+    let words = text.match_indices(':').filter_map(|(end, _)| check_word_at(text, end));
+    let bare = text.match_indices("://").filter_map(move |(end, _)| {
+        // Without a key, the URI may name a folder in a rule, or a secret in a request to a Secrets API.
+        let is_certain = last_key.is_some_and(|key| key > end);
+        Some(Mistake { is_certain, ..check_bare_reference(text, end)? })
+    });
+    let schemeless = find_missing_scheme(start.trim_start_matches(QUOTES), USUAL_MOUNT);
+    check_word(start).into_iter().chain(malformed_placeholders(text)).chain(words).chain(schemeless).chain(bare)
+}
+
+fn malformed_placeholders(text: &str) -> impl Iterator<Item = Mistake> {
+    find_opening_braces(text).filter_map(|(offset, inside)| Some(check_placeholder(inside)?.at(offset)))
 }
 
 /// Returns a mistake if `text` is a path in `mount` with a key, such as `secret/db#password`. A path without a key is
@@ -44,20 +97,20 @@ pub fn find_mistake(text: &str) -> Option<Mistake> {
 #[must_use]
 pub fn find_missing_scheme(text: &str, mount: &str) -> Option<Mistake> {
     let is_in_mount = text.strip_prefix(mount).is_some_and(|rest| rest.starts_with('/'));
-    let advice = || format!("add the scheme, as in {EXPECTED_FORMAT}");
-    (is_in_mount && starts_with_schemeless_path(text)).then(|| Mistake { offset: 0, advice: advice(), is_bare: false })
+    let mistake = || Mistake::certain(format!("add the scheme, as in {EXPECTED_FORMAT}"));
+    (is_in_mount && starts_with_schemeless_path(text)).then(mistake)
 }
 
-/// Looks for a mistake in the word whose scheme ends at `end`. Returns the word's offset and the advice.
-fn check_word_at(text: &str, end: usize) -> Option<(usize, String)> {
+/// Looks for a mistake in the word whose scheme ends at `end`.
+fn check_word_at(text: &str, end: usize) -> Option<Mistake> {
     let before = text.get(..end)?.trim_end_matches(is_scheme_char);
     // In `https://vault:8200`, `vault` is a host and not a scheme, so skip a word that follows a slash.
     let word = text.get(before.len()..).filter(|word| !before.ends_with('/') && !has_provider(word))?;
-    Some((before.len(), check_word(word)?))
+    Some(check_word(word)?.at(before.len()))
 }
 
-/// Returns advice if `text` starts with a malformed reference. `text` is a whole value, or one word of it.
-fn check_word(text: &str) -> Option<String> {
+/// Returns a mistake if `text` starts with a malformed reference. `text` is a whole value, or one word of it.
+fn check_word(text: &str) -> Option<Mistake> {
     let unquoted = text.trim_start_matches(QUOTES);
     if Reference::parse(unquoted).is_some() {
         if unquoted.len() == text.len() {
@@ -67,11 +120,16 @@ fn check_word(text: &str) -> Option<String> {
         // `"openbao+kv2://secret/db`.
         let was_cut = !unquoted.contains('#') && !unquoted.contains(QUOTES) && !unquoted.contains(['”', '’']);
         let advice = if was_cut { ", and for make, with \\# instead of #" } else { "" };
-        return Some(format!("write the reference without the quotes{advice}"));
+        // `"OpenBao+Traefik"` is a title.
+        let is_certain = split_scheme(Reference::split(unquoted).uri).is_some();
+        return Some(Mistake {
+            is_certain,
+            ..Mistake::possible(format!("write the reference without the quotes{advice}"))
+        });
     }
     let Reference { uri, is_optional } = Reference::split(unquoted);
     if is_optional && starts_with_schemeless_path(uri) {
-        return Some(format!("write {OPTIONAL_PREFIX}{EXPECTED_FORMAT}"));
+        return Some(Mistake::certain(format!("write {OPTIONAL_PREFIX}{EXPECTED_FORMAT}")));
     }
     let (scheme, rest) = split_scheme(uri)?;
     let lower = scheme.to_ascii_lowercase();
@@ -80,26 +138,32 @@ fn check_word(text: &str) -> Option<String> {
         _ if has_provider(scheme) => None,
         // The reference syntax of 1Password and vals.
         ("op", "kv") | ("ref" | "secretref", "vault" | "openbao") if is_uri => {
-            Some(format!("write {EXPECTED_FORMAT} instead of {scheme}://…"))
+            Some(Mistake::possible(format!("write {EXPECTED_FORMAT} instead of {scheme}://…")))
         }
         // The reference syntax of Bank-Vaults. Requiring a `#` rules out transit ciphertexts and `host:port`.
         ("vault" | "bao", "kv") if starts_with_schemeless_path(rest) => {
-            Some(format!("write {EXPECTED_FORMAT}, without data/, instead of {scheme}:…"))
+            Some(Mistake::possible(format!("write {EXPECTED_FORMAT}, without data/, instead of {scheme}:…")))
         }
         ("openbao" | "bao" | "vault" | "hashicorp", engine @ ("kv" | "kv1" | "kv2" | "database" | "pki" | "lease"))
             if is_uri =>
         {
-            Some(format!("write openbao+{}://… instead of {scheme}://…", if engine == "kv" { "kv2" } else { engine }))
+            let engine = if engine == "kv" { "kv2" } else { engine };
+            // Kong and Spring Cloud Vault have references with a plain `vault://`.
+            let is_certain = scheme.contains(['+', '-']);
+            Some(Mistake {
+                is_certain,
+                ..Mistake::possible(format!("write openbao+{engine}://… instead of {scheme}://…"))
+            })
         }
         _ => None,
     }
 }
 
-/// Returns advice if the text after `{{` is a malformed reference.
-fn check_placeholder(inside: &str) -> Option<String> {
+/// Returns a mistake if the text after `{{` is a malformed reference.
+fn check_placeholder(inside: &str) -> Option<Mistake> {
     let trimmed = inside.strip_prefix(['-', '~']);
     if trimmed.and_then(Reference::parse).is_some() {
-        return Some("remove the - or ~ beside the braces".to_owned());
+        return Some(Mistake::certain("remove the - or ~ beside the braces"));
     }
     let body = trimmed.unwrap_or(inside).split('{').next()?.split_once(['}', '|'])?.0.trim();
     let words = || body.split([' ', '\t', '\n', '(']).filter(|word| !word.is_empty());
@@ -108,10 +172,10 @@ fn check_placeholder(inside: &str) -> Option<String> {
             && (argument.starts_with(['"', '`', '$']) || argument == "printf")
     };
     if words().zip(words().skip(1)).any(is_call) {
-        return Some(format!("write {{{{ {EXPECTED_FORMAT} }}}} instead of an Agent template"));
+        return Some(Mistake::possible(format!("write {{{{ {EXPECTED_FORMAT} }}}} instead of an Agent template")));
     }
     let is_path = starts_with_schemeless_path(body) && !body.contains(char::is_whitespace);
-    check_word(body).or_else(|| is_path.then(|| format!("write {{{{ {EXPECTED_FORMAT} }}}}")))
+    check_word(body).or_else(|| is_path.then(|| Mistake::certain(format!("write {{{{ {EXPECTED_FORMAT} }}}}"))))
 }
 
 /// Returns `true` if `text` starts with a path and key without a scheme, such as `secret/db#password`.
@@ -127,7 +191,7 @@ fn check_bare_reference(text: &str, end: usize) -> Option<Mistake> {
         let (before, uri) = text.split_at_checked(offset)?;
         Reference::parse(Some(uri).filter(|uri| has_provider(uri))?)?;
         let before = before.trim_end().trim_end_matches(OPTIONAL_PREFIX).trim_end();
-        let advice = || "put the reference between {{ and }}".to_owned();
-        (!before.ends_with("{{")).then(|| Mistake { offset, advice: advice(), is_bare: true })
+        let mistake = || Mistake { offset, is_bare: true, ..Mistake::possible("put the reference between {{ and }}") };
+        (!before.ends_with("{{")).then(mistake)
     })
 }

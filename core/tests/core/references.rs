@@ -2,7 +2,9 @@
 
 #![allow(clippy::panic)]
 
-use baokit_core::reference::{Kind, Reference, classify, find_mistake, is_own_setting};
+use baokit_core::reference::{
+    Kind, Reference, classify, find_broken, find_broken_placeholder, find_mistake, is_evident, is_own_setting,
+};
 
 const URI: &str = "openbao+kv2://secret/app#key";
 
@@ -66,6 +68,31 @@ fn similar_text_is_plain() {
 }
 
 #[test]
+fn whitespace_counts_only_outside_placeholders_and_filters() {
+    for (text, is_one_word) in [
+        ("URI | base64 | url", true),
+        (" URI\r\n", true),
+        ("'URI | json'", true),
+        ("a:{{ URI | url }}@{{ URI }}", true),
+        ("a:{{ openbao+kv2://secret/app", true),
+        ("URI is wrong", false),
+        ("fix | URI", false),
+        ("a {{ URI }}", false),
+        ("{{ URI }} {{ URI }}", false),
+        ("a:{{ URI }}\nb", false),
+    ] {
+        assert_eq!(is_evident(&text.replace("URI", URI)), is_one_word, "{text}");
+    }
+}
+
+#[test]
+fn later_mistake_is_found_behind_another_tools_reference() {
+    assert!(find_broken("op://a/b,vault+kv2://secret/app").is_some());
+    let template = "vault+kv2://a/b {{ op://a/b }} {{ vault+kv2://a/b }}";
+    assert_eq!(find_broken_placeholder(template).map(|broken| broken.offset), template.rfind("{{"));
+}
+
+#[test]
 fn only_settings_that_hold_a_uri_are_exempt_from_resolving() {
     assert_eq!(["SECRETS_STORE", "TENANT_ALLOWED_MOUNTS", "DATABASE_URL"].map(is_own_setting), [true, true, false]);
 }
@@ -76,5 +103,8 @@ fn long_repetitive_text_is_searched_to_its_end() {
         let text = unit.repeat(300_000 / unit.len());
         let found = find_mistake(&format!("{text}port: {URI}")).map(|mistake| mistake.offset);
         assert_eq!(found, Some(text.len() + "port: ".len()), "{unit}");
+    }
+    for unit in ["|a", "openbao+kv2://a/b,", "op://a,", "{{a}}"] {
+        assert!(find_broken(&format!("a{}{URI}", unit.repeat(300_000 / unit.len()))).is_some(), "{unit}");
     }
 }

@@ -25,7 +25,7 @@ from os import PathLike
 from typing import Any, Final, IO, NoReturn, SupportsFloat, SupportsIndex, final
 from typing_extensions import disjoint_base
 
-__all__ = ["__version__", "ApiResponse", "AppRole", "AsyncAppRole", "AsyncClient", "AsyncKept", "AsyncKeptChanges", "AsyncKv2", "AsyncRaft", "AsyncSys", "AsyncTransit", "AsyncWatch", "Client", "Kept", "KeptChanges", "Kv2", "Plaintext", "Raft", "Rotation", "Secret", "SecretValue", "Sys", "Transit", "Watch", "_Attempts", "_Checks", "_Enforcer", "_Exchange", "_Login", "_PoolCredential", "_SecretsApi", "_UsedTokens", "_classify", "_command", "_error_codes", "_is_client_certificate", "_is_own_setting", "_parse_pointer", "_parse_prefix", "_parse_ref", "_parse_uri", "_read_references", "_setting_names", "escape", "join_uri"]
+__all__ = ["__version__", "ApiResponse", "AppRole", "AsyncAppRole", "AsyncClient", "AsyncKept", "AsyncKeptChanges", "AsyncKv2", "AsyncRaft", "AsyncSys", "AsyncTransit", "AsyncWatch", "Client", "Kept", "KeptChanges", "Kv2", "Plaintext", "Raft", "Rotation", "Secret", "SecretValue", "Sys", "Transit", "Watch", "_Attempts", "_Checks", "_Enforcer", "_Exchange", "_Login", "_PoolCredential", "_SecretsApi", "_UsedTokens", "_classify", "_classify_setting", "_command", "_error_codes", "_is_client_certificate", "_is_own_setting", "_parse_pointer", "_parse_prefix", "_parse_ref", "_parse_uri", "_read_references", "_setting_names", "escape", "join_uri"]
 
 __version__: Final[str]
 
@@ -1762,6 +1762,11 @@ class _UsedTokens:
 def _classify(text: str) -> tuple[str, str | None]:
     """
     Returns the kind of a string, and the advice for a mistake.
+    """
+
+def _classify_setting(text: str, is_variable: bool) -> tuple[str, str | None]:
+    """
+    Classifies a setting's value, and raises the error for one that must stop the start.
     """
 
 def _command(arguments: SupportsGetItem[int, str]) -> int:

@@ -11,7 +11,8 @@ from types import MappingProxyType, SimpleNamespace
 from typing import Any
 from urllib.parse import unquote
 
-from ._baokit import _classify, _is_own_setting
+from . import BaokitError
+from ._baokit import _classify, _classify_setting, _is_own_setting
 
 _LOG = logging.getLogger("baokit")
 # Python 3.15 adds `frozendict`, which isn't a subclass of `dict`.
@@ -28,16 +29,16 @@ class Slot:
     container: Any
     key: object
     name: str
-    # A reference or a string with a placeholder; or the items of a tuple that contains one, since it must be replaced.
-    value: str | list[object]
-    is_placeholder: bool = False
+    # A reference, or the error for a broken one; or the items of a tuple that contains one, since it must be replaced.
+    value: str | BaokitError | list[object]
 
 
 class Search:
     """`slots` is in document order, so a tuple comes before its items."""
 
-    def __init__(self, settings: MutableMapping[Any, Any], literal: set[str]) -> None:
+    def __init__(self, settings: MutableMapping[Any, Any], literal: set[str], *, is_environment: bool) -> None:
         self.slots: list[Slot] = []
+        self._is_environment = is_environment
         # A module's docstring may mention a reference.
         self._literal = literal | {"__doc__"}
         # It holds the containers, so that their IDs aren't reused.
@@ -79,9 +80,14 @@ class Search:
                 self._others.append((name, value))
 
     def _visit_string(self, container: object, key: object, name: str, text: str) -> None:
-        kind, advice = _classify(text)
-        if kind in ("reference", "lease", "placeholder"):
-            self.slots.append(Slot(container, key, name, text, kind == "placeholder"))
+        try:
+            kind, advice = _classify_setting(text, self._is_environment)
+        except BaokitError as error:
+            # Its traceback would keep this frame, and with it the settings.
+            self.slots.append(Slot(container, key, name, error.with_traceback(None)))
+            return
+        if kind in ("reference", "lease"):
+            self.slots.append(Slot(container, key, name, text))
         elif advice:
             _LOG.warning("%s isn't a reference, and stays as it is: if it means a secret, %s", name, advice)
         else:

@@ -27,8 +27,8 @@ def resolve_references(
     """Replaces each value such as `openbao+kv2://secret/app#key` with its secret, in place, and returns `settings`.
 
     It searches nested dicts, lists and tuples, and reads all references with one `read_many`. After `optional:`, a
-    missing or null secret removes its key or item. In `os.environ`, a value that isn't a string becomes JSON.
-    A value that was derived from a reference, such as an f-string, stays as it is and logs a warning.
+    missing or null secret removes its key or item. In `os.environ`, a reference needs a `#key`, and a value that isn't a
+    string becomes JSON. A broken reference, such as one in quotes or inside an f-string, fails before any request.
 
     `client` may be a function, which is called only if there are references. Without it, a temporary `Client.from_env()`
     reads them. `literal` names keys to leave alone, as in `CACHES.default.LOCATION`. A failure changes nothing, and
@@ -41,10 +41,11 @@ def resolve_references(
     names = set(literal)
     if isinstance(literal, str) or not all(isinstance(name, str) for name in names):
         raise TypeError("literal must be a list of key names")
-    slots = Search(settings, names).slots
     is_environment = id(settings) == id(os.environ)
-    results: dict[Slot, _Result] = {slot: _rejection(slot) for slot in slots if isinstance(slot.value, str)}
-    if pending := [slot for slot, rejection in results.items() if rejection is None]:
+    slots = Search(settings, names, is_environment=is_environment).slots
+    results: dict[Slot, _Result] = {slot: slot.value for slot in slots if isinstance(slot.value, BaokitError)}
+    pending = [slot for slot in slots if isinstance(slot.value, str)]
+    if pending and not results:
         try:
             given = client if client is None or isinstance(client, Client) else client()
             with temporary_client() if given is None else nullcontext(given) as reader:
@@ -65,16 +66,9 @@ def resolve_references(
     return settings
 
 
-def _rejection(slot: Slot) -> BaokitError | None:
-    """Returns the error for a placeholder."""
-    if slot.is_placeholder:
-        return _error("INVALID_URI", "the value has a placeholder", "fill it with `baokit run`, or list the key in literal")
-    return None
-
-
 def _as_variable(result: _Result) -> _Result:
     if isinstance(result, Secret) and not _fits_environment(_text(result)):
-        return _error("INVALID_VALUE", "the value has a character that a variable can't hold, such as NUL", "store it as base64")
+        return new_error("INVALID_VALUE", "the value has a character that a variable can't hold, such as NUL", "store it as base64")
     return result
 
 
@@ -90,7 +84,7 @@ def _text(secret: Secret) -> str:
     return value if isinstance(value, str) else json.dumps(value, ensure_ascii=False, separators=(",", ":"))
 
 
-def _error(code: str, reason: str, advice: str) -> BaokitError:
+def new_error(code: str, reason: str, advice: str) -> BaokitError:
     error: BaokitError = make(f"{code}: {reason}; {advice}", code, None, None, 0, None, advice)
     return error
 

@@ -141,7 +141,7 @@ def test_secret_is_read_over_tls(real_server: dict[str, str]) -> None:
     with Client.from_env(real_server) as client:
         client.write("openbao+kv2://secret/command#password", 'p@ss "wörd" %PATH%')
     env = {**real_server, "PASSWORD": "openbao+kv2://secret/command#password"}
-    assert variables(env=env)["PASSWORD"] == 'p@ss "wörd" %PATH%'
+    assert variables("--render-all", env=env)["PASSWORD"] == 'p@ss "wörd" %PATH%'
 
 
 def test_dev_server_replaces_credentials_in_lower_case() -> None:
@@ -158,7 +158,7 @@ def test_dev_server_replaces_credentials_in_lower_case() -> None:
 
 def test_credentials_in_lower_case_are_used_and_removed(baokit_server: DevServer, client: Client) -> None:
     client.write(f"{URI}#password", "one")
-    found = variables(env={**lower_case(baokit_server.env), "password": f"{URI}#password"})
+    found = variables("--render", "PASSWORD", env={**lower_case(baokit_server.env), "password": f"{URI}#password"})
     assert found["PASSWORD"] == "one"
     assert "OPENBAO_TOKEN" not in found
 
@@ -210,7 +210,7 @@ def test_descendant_ends_if_baokit_is_killed(start: Start, mode: list[str]) -> N
 
 def test_descendant_ends_before_a_restart(start: Start, client: Client) -> None:
     client.write(f"{URI}#password", "one")
-    running = start(*WATCH, *python(START_ORPHAN), PASSWORD=f"{URI}#password")
+    running = start(*WATCH, "--render-all", *python(START_ORPHAN), PASSWORD=f"{URI}#password")
     descendant = Descendant(running.line())
     client.write(f"{URI}#password", "two")
     running.line()

@@ -29,7 +29,7 @@ def run(baokit: list[str], kills: int, openbao: OpenBao, postgres: Postgres, fol
     env = {"PATH": os.environ["PATH"], "HOME": str(folder)} | postgres.environment() | login | references
     script, rows = folder / "script.sql", folder / "rows"
     script.write_text(SCRIPT)
-    command = [*baokit, "run", "--", find_program("psql"), "-XAt", "-vON_ERROR_STOP=1", f"-f{script}"]
+    command = [*baokit, "run", "--render-all", "--", find_program("psql"), "-XAt", "-vON_ERROR_STOP=1", f"-f{script}"]
 
     def users() -> set[str]:
         return set(rows.read_text().split())

@@ -1,8 +1,8 @@
 //! Names the server that a command is about to change, because baokit and `bao` can read different variables.
 
-use baokit::{Origin, Provider, Settings, SettingsBuilder};
+use baokit::{Origin, Settings};
 
-use super::DEFAULT_ADDRESS;
+use super::conflict::{names_nodes, namespace_of, prefixes};
 use crate::environment::Environment;
 
 #[derive(Clone, Copy)]
@@ -42,8 +42,7 @@ impl Target<'_> {
 
     fn ignored_address(&self) -> Option<String> {
         let name = self.official_variables("ADDR").into_iter().find(|name| self.environment.text(name).is_some())?;
-        let is_a_node = |address: &Origin| self.settings.nodes().contains(address);
-        let is_used = self.settings_of(&name).build().is_ok_and(|its| its.nodes().iter().all(is_a_node));
+        let is_used = names_nodes(self.environment, self.settings.provider(), &name, self.settings.nodes());
         (!is_used).then_some(name)
     }
 
@@ -51,21 +50,14 @@ impl Target<'_> {
         // An empty variable selects the root namespace.
         let name =
             self.official_variables("NAMESPACE").into_iter().find(|name| self.environment.get(name).is_some())?;
-        let its = self.settings_of(&name).url(DEFAULT_ADDRESS).build();
-        let is_used = its.is_ok_and(|its| its.namespace() == self.settings.namespace());
+        let its = namespace_of(self.environment, self.settings.provider(), &name);
+        let is_used = its.as_deref() == Some(self.settings.namespace().unwrap_or_default());
         (!is_used).then_some(name)
     }
 
     /// Returns the variables that `bao` or `vault` reads, in their order of precedence.
     fn official_variables(&self, suffix: &str) -> [String; 2] {
-        let prefixes =
-            if self.settings.provider() == Provider::HashiCorp { ["VAULT", "BAO"] } else { ["BAO", "VAULT"] };
-        prefixes.map(|prefix| format!("{prefix}_{suffix}"))
-    }
-
-    /// Returns the settings that one variable alone would yield.
-    fn settings_of(&self, variable: &str) -> SettingsBuilder {
-        let lookup = |name: &str| self.environment.text(name).filter(|_| name == variable);
-        SettingsBuilder::from_lookup(self.settings.provider(), lookup).without_credential()
+        let [_, official @ ..] = prefixes(self.settings.provider());
+        official.map(|prefix| format!("{prefix}_{suffix}"))
     }
 }

@@ -5,7 +5,7 @@ use baokit_core::is_token_replaced;
 use base64ct::{Base64UrlUnpadded, Encoding};
 use serde_json::Value;
 
-use crate::connection::Options;
+use crate::connection::{Options, conflict};
 use crate::environment::Environment;
 use crate::error::{DENIED, Error, FAILURE, Result, describe_connection};
 
@@ -30,6 +30,7 @@ impl Server {
         if options.dev || options.secrets_api.is_some() {
             return Err(Error::usage("only OpenBao itself has logins: remove --dev and --secrets-api"));
         }
+        conflict::reject(environment, Provider::OpenBao)?;
         describe_connection(environment, false);
         match Builder::from_lookup(Provider::OpenBao, |name| environment.text(name)).without_credential().build() {
             Ok(client) => Ok(Some(Self(client))),

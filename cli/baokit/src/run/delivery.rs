@@ -81,13 +81,12 @@ impl Layout<'_> {
                         |_| Error::usage(format!("{origin} isn't UTF-8, which a variable must be: use --file"));
                     names.claim(name, &origin)?;
                     delivery.set(name, str::from_utf8(&bytes).map_err(binary)?.to_owned().into(), &origin)?;
-                    if let Content::Whole(placeholder) = content {
-                        surprises::warn_if_whole_secret(name, placeholder, values);
-                    }
                 }
                 Output::Keys(prefix, reference) => {
                     let Some(Some(value)) = values.get(reference) else { continue };
-                    let keys = keys(reference, value.expose())?;
+                    let mut keys = keys(reference, value.expose())?;
+                    // YAML stores a null for a key without a value.
+                    keys.retain(|(_, value)| !value.is_null());
                     if !self.naming.keep_case {
                         let prefixed = keys.iter().map(|(key, _)| format!("{prefix}{key}"));
                         surprises::warn_if_case_matters(prefixed, &reference.uri);
@@ -96,10 +95,9 @@ impl Layout<'_> {
                         let origin = format!("key {key:?} of {}", reference.uri);
                         let name = names.assign(&format!("{prefix}{key}"), &origin)?;
                         self.check_allowed(&name, &origin)?;
-                        surprises::warn_if_null(&name, value, &origin);
                         let value = text(value);
                         if !self.literal.iter().any(|literal| identity(literal) == identity(&name)) {
-                            surprises::warn_if_reference(&name, &value, &origin);
+                            surprises::reject_reference(&name, &value, &origin)?;
                         }
                         delivery.set(&name, value, &origin)?;
                     }

@@ -9,10 +9,11 @@ use baokit::doctor::dotenv::{self, Assignment, Line};
 use percent_encoding::{AsciiSet, utf8_percent_encode};
 use zeroize::Zeroizing;
 
-use super::outputs::{Output, Treatment};
+use super::outputs::Output;
 use super::reference::is_reference;
 use super::surprises;
 use super::template::{Content, Position};
+use super::treatment::Treatment;
 use crate::environment::{Environment, identity};
 use crate::error::{Error, Result};
 use crate::variables::{Variable, unexpanded_name, variable};
@@ -35,6 +36,8 @@ pub struct EnvFiles<'a> {
     expanded: usize,
     /// The variables that were expanded in the values of others.
     pub used: BTreeSet<String>,
+    /// The [`identity`] of each variable that a file assigns, or inherits by its bare name.
+    pub named: BTreeSet<OsString>,
 }
 
 impl<'a> EnvFiles<'a> {
@@ -48,6 +51,7 @@ impl<'a> EnvFiles<'a> {
             outputs: BTreeMap::new(),
             expanded: 0,
             used: BTreeSet::new(),
+            named: BTreeSet::new(),
         }
     }
 
@@ -77,6 +81,7 @@ impl<'a> EnvFiles<'a> {
             }
             let output = self.assign(assignment, &subject, path)?;
             self.outputs.insert(identity(name), (position, output));
+            self.named.insert(identity(name));
         }
         Ok(())
     }
@@ -94,6 +99,7 @@ impl<'a> EnvFiles<'a> {
         if let Some(value) = self.inherited.get(name) {
             self.environment.set(name, value);
             self.outputs.remove(&identity(name));
+            self.named.insert(identity(name));
         } else if !self.outputs.contains_key(&identity(name)) {
             // Don't quote it: it may be a part of a secret.
             log::warn!(
@@ -156,7 +162,7 @@ impl<'a> EnvFiles<'a> {
                 Some(placeholder.reference.uri.as_str())
             }
             (Some((_, Output::Variable(..))), _) => Some("URI"),
-            (None, Some(value)) if self.treatment.resolves(name, value) => {
+            (None, Some(value)) if self.treatment.refers_to_secret(name, value) => {
                 Some(if is_reference(value) { value } else { "URI" })
             }
             _ => None,

@@ -1,12 +1,14 @@
 //! The arguments that add variables and files, in the order in which they were given.
 
 use std::collections::BTreeSet;
+use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::{ArgMatches, Args, FromArgMatches};
 
 use super::env_files::EnvFiles;
-use super::outputs::{Output, Treatment};
+use super::outputs::Output;
+use super::treatment::Treatment;
 use crate::environment::Environment;
 use crate::error::Result;
 
@@ -27,9 +29,12 @@ struct Flags {
     /// Fills the placeholders of IN, and writes OUT, which is removed on exit
     #[arg(long, value_name = "IN=OUT", group = "files", allow_hyphen_values = true)]
     template: Vec<String>,
-    /// Fills the placeholders in this inherited variable
+    /// Resolves the reference or the placeholders in this inherited variable
     #[arg(long, value_name = "NAME")]
     render: Vec<String>,
+    /// Resolves every inherited reference. Use it only if no variable holds a stranger's text, as in a container
+    #[arg(long)]
+    render_all: bool,
     /// Leaves the URI or the placeholders in this variable unresolved
     #[arg(long, value_name = "NAME")]
     literal: Vec<String>,
@@ -42,16 +47,24 @@ pub struct Layers {
     positions: [Vec<usize>; 4],
 }
 
+pub struct Loaded {
+    /// All outputs in order. Inherited variables come first.
+    pub outputs: Vec<Output>,
+    /// The names that `--expand` replaced.
+    pub expanded: BTreeSet<String>,
+    /// The variables of the env files.
+    pub named: BTreeSet<OsString>,
+}
+
 impl Layers {
-    /// Loads the env files into `environment`, and returns all outputs in order. Inherited variables come first.
-    ///
-    /// Also returns the names that `--expand` replaced.
-    pub fn load(&self, environment: &mut Environment) -> Result<(Vec<Output>, BTreeSet<String>)> {
+    /// Loads the env files into `environment`, and parses the other arguments.
+    pub fn load(&self, environment: &mut Environment) -> Result<Loaded> {
         let (flags, [env_file, from, file, template]) = (&self.flags, &self.positions);
-        let treatment = Treatment::new(&flags.literal, &flags.render)?;
+        let treatment = Treatment::new(&flags.literal, &flags.render, flags.render_all)?;
         let mut env_files = EnvFiles::new(environment, &treatment, flags.expand);
         env_file.iter().zip(&flags.env_file).try_for_each(|(position, path)| env_files.load(*position, path))?;
         let expanded = std::mem::take(&mut env_files.used);
+        let named = std::mem::take(&mut env_files.named);
         let mut outputs = env_files.finish()?;
         for (positions, arguments, parse) in [
             (from, &flags.from, Output::parse_keys as fn(&str) -> _),
@@ -63,7 +76,7 @@ impl Layers {
             }
         }
         outputs.sort_by_key(|(position, _)| *position);
-        Ok((outputs.into_iter().map(|(_, output)| output).collect(), expanded))
+        Ok(Loaded { outputs: outputs.into_iter().map(|(_, output)| output).collect(), expanded, named })
     }
 
     /// Returns the names of `--literal`.

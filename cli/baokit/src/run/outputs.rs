@@ -1,15 +1,10 @@
-//! The variables and files that the command gets, as the arguments and the inherited environment describe them.
+//! The variables and files that the command gets, as the arguments describe them.
 
-use std::collections::BTreeSet;
-use std::ffi::OsString;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use baokit::reference::{find_mistake, is_own_setting};
-
 use super::reference::{self, Placeholder, Reference};
-use super::template::{self, Content, verbatim};
-use crate::environment::{Environment, identity};
+use super::template::{self, Content};
 use crate::error::{Error, Result};
 use crate::{streams, variables};
 
@@ -45,7 +40,7 @@ impl Output {
         let usage = || Error::usage("--file takes NAME=URI or ./PATH=URI, such as KEY=secret/tls#key");
         let (name, text) = split(argument).ok_or_else(usage)?;
         let content = if !reference::is_reference(text) && template::has_placeholder(text) {
-            Content::of_variable(text, format_args!("--file {name}"), &mut verbatim(text))?
+            Content::of_file(text, &format!("--file {name}"))?
         } else {
             let (uri, filters) = reference::split_filters(text);
             Content::Whole(Placeholder::new(Reference::parse_argument(uri).ok_or_else(usage)?, filters)?)
@@ -103,56 +98,4 @@ fn own_file(path: &str) -> Result<PathBuf> {
 /// Splits at an `=` before the URI, which may contain one too.
 fn split(argument: &str) -> Option<(&str, &str)> {
     argument.split_once('=').filter(|(name, _)| !name.contains("://") && !name.ends_with("?version"))
-}
-
-/// The variables that `--literal` and `--render` name.
-pub struct Treatment {
-    literal: BTreeSet<OsString>,
-    rendered: BTreeSet<OsString>,
-}
-
-impl Treatment {
-    pub fn new(literal: &[String], rendered: &[String]) -> Result<Self> {
-        let literal: BTreeSet<_> = literal.iter().map(identity).collect();
-        if let Some(name) = rendered.iter().find(|name| literal.contains(&identity(name))) {
-            return Err(Error::usage(format!("--render and --literal both name {name}: remove one")));
-        }
-        Ok(Self { literal, rendered: rendered.iter().map(identity).collect() })
-    }
-
-    pub fn is_literal(&self, name: &str) -> bool {
-        is_own_setting(name) || self.literal.contains(&identity(name))
-    }
-
-    /// Returns `true` if an inherited variable is resolved. Placeholders need `--render`, because a variable may hold
-    /// a stranger's text, such as a commit message.
-    pub fn resolves(&self, name: &str, value: &str) -> bool {
-        let is_rendered = self.rendered.contains(&identity(name)) && template::has_placeholder(value);
-        !self.is_literal(name) && (reference::is_reference(value) || is_rendered)
-    }
-
-    /// Removes the inherited variables that refer to secrets, and returns them. Skips those that an env file has set.
-    pub fn take(&self, environment: &mut Environment, is_assigned: impl Fn(&str) -> bool) -> Result<Vec<Output>> {
-        let is_set = |name: &str| is_assigned(name) || environment.get(name).is_some();
-        if let Some(name) = self.rendered.iter().find(|name| !is_set(&name.to_string_lossy())) {
-            return Err(Error::usage(format!("--render {}: the variable isn't set", name.display())));
-        }
-        let mut outputs = Vec::new();
-        let inherited = environment.iter().filter_map(|(name, value)| Some((name.to_str()?, value.to_str()?)));
-        for (name, value) in inherited.filter(|(name, _)| !is_assigned(name) && !self.is_literal(name)) {
-            if self.resolves(name, value) || self.rendered.contains(&identity(name)) {
-                let content = Content::of_variable(value, name, &mut verbatim(value))?;
-                outputs.extend(content.as_literal().is_none().then(|| (name.to_owned(), content)));
-            } else if template::has_placeholder(value) {
-                log::warn!(
-                    "{name} keeps its placeholder: add --render {name} if you trust its text, or else --literal"
-                );
-            } else if let Some(mistake) = find_mistake(value).filter(|mistake| mistake.offset == 0) {
-                // A later URI is no mistake in a command line or a commit message.
-                template::warn_about_variable(name, &mistake);
-            }
-        }
-        outputs.iter().for_each(|(name, _)| environment.remove(name));
-        Ok(outputs.into_iter().map(|(name, content)| Output::Variable(name, content)).collect())
-    }
 }

@@ -1,6 +1,6 @@
 //! A reference to a secret, and the filters that encode its value.
 
-use baokit::reference::Reference as Parsed;
+use baokit::reference::{Kind, Reference as Parsed, classify};
 use baokit::uri::Engine;
 use base64ct::{Base64, Base64Unpadded, Encoding};
 use percent_encoding::percent_encode;
@@ -57,9 +57,9 @@ impl Reference {
     }
 }
 
-/// Returns `true` if `text` starts like a reference.
+/// Returns `true` if `text` is meant as a reference.
 pub fn is_reference(text: &str) -> bool {
-    Parsed::parse(text).is_some()
+    matches!(classify(text), Kind::Reference(_))
 }
 
 /// Splits a reference without braces from its filters. A name may contain `|`, so a space or a filter must be next to it.
@@ -101,8 +101,9 @@ impl Placeholder {
         Ok(Self { reference, filters: names().map(|name| Filter::parse(name.trim())).collect::<Result<_>>()? })
     }
 
-    pub fn has_filters(&self) -> bool {
-        !self.filters.is_empty()
+    /// Returns `true` if it may have lost its `#key`. A filter comes after the key, so it proves that nothing was cut.
+    pub fn may_be_cut(&self) -> bool {
+        !self.reference.uri.contains('#') && self.filters.is_empty()
     }
 
     /// Returns the value before any filter, or `None` if it is optional and missing.

@@ -1,31 +1,14 @@
-//! Warns about variables that are valid, but probably not what the user meant.
+//! Finds variables that are valid, but probably not what the user meant.
 
-use baokit::reference::{Kind, classify, find_missing_scheme, is_own_setting};
-use serde_json::Value;
+use baokit::Code;
+use baokit::reference::{Kind, classify, find_missing_scheme, is_evident, is_own_setting};
 
-use super::outputs::Treatment;
-use super::reference::Placeholder;
-use super::sources::Values;
 use super::template::warn_about_variable;
+use super::treatment::Treatment;
 use crate::environment::Environment;
+use crate::error::{Error, Result};
 use crate::variables::case_sensitive_name;
 use crate::warnings::ONCE;
-
-/// Warns if a variable gets all keys of a secret, as it does after another tool took `#key` for a comment.
-pub fn warn_if_whole_secret(name: &str, placeholder: &Placeholder, values: &Values) {
-    let uri = &placeholder.reference.uri;
-    // A filter comes after the `#key`, so it proves that nothing was cut off.
-    if uri.contains('#') || placeholder.has_filters() {
-        return;
-    }
-    if placeholder.value(values).is_some_and(Value::is_object) {
-        log::warn!(
-            target: ONCE,
-            "{name} gets all keys of {uri} as JSON: add #KEY, or ` | json` if you mean that. \
-             If an env file has the #KEY, quote the value, or write \\# for make"
-        );
-    }
-}
 
 /// Warns about each variable that holds a path and a key in a mount of `TENANT_ALLOWED_MOUNTS`, without a scheme.
 pub fn warn_if_scheme_is_missing(environment: &Environment, treatment: &Treatment) {
@@ -43,21 +26,19 @@ pub fn warn_if_scheme_is_missing(environment: &Environment, treatment: &Treatmen
     }
 }
 
-/// Warns if `--from` turns a null into the text `null`. YAML stores a null for a key without a value.
-pub fn warn_if_null(name: &str, value: &Value, origin: &str) {
-    if value.is_null() {
-        log::warn!(target: ONCE, "{origin} is null, so {name} gets the text null: store a value, or remove the key");
+/// Keeps `--from` from passing on a stored reference. Resolving it would let its writer select any other secret.
+pub fn reject_reference(name: &str, value: &str, origin: &str) -> Result<()> {
+    if is_own_setting(name) || !matches!(classify(value), Kind::Reference(_) | Kind::Placeholder) {
+        return Ok(());
     }
-}
-
-/// Warns if `--from` passes on a stored reference. Resolving it would let its writer select any other secret.
-pub fn warn_if_reference(name: &str, value: &str, origin: &str) {
-    if !is_own_setting(name) && matches!(classify(value), Kind::Reference(_) | Kind::Placeholder) {
-        log::warn!(
-            target: ONCE,
-            "{origin} holds a reference, which --from doesn't resolve: move it to an env file, or add --literal {name}"
-        );
+    let message = format!(
+        "{origin} holds a reference, which --from doesn't resolve: move it to an env file, or add --literal {name}"
+    );
+    if is_evident(value) {
+        return Err(Error::usage(format!("{}: {message}", Code::InvalidUri)));
     }
+    log::warn!(target: ONCE, "{message}");
+    Ok(())
 }
 
 /// Warns if upper case hides any of `keys` from the tool that reads it. They include the prefix of `--from`.

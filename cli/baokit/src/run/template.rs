@@ -4,8 +4,9 @@ use std::fmt::Display;
 use std::ops::Range;
 use std::path::Path;
 
+use baokit::Code;
 use baokit::doctor::dotenv;
-use baokit::reference::{Mistake, find_mistake, placeholders};
+use baokit::reference::{Mistake, find_broken, find_broken_placeholder, find_mistake, missing_key_error, placeholders};
 use serde_json::Value;
 use zeroize::Zeroizing;
 
@@ -39,14 +40,28 @@ pub enum Content {
 impl Content {
     /// Parses a variable's value: a reference, or else a template.
     pub fn of_variable(text: &str, subject: impl Display, expand: Expand<'_>) -> Result<Self> {
-        if !reference::is_reference(text) {
-            if let Some(mistake) = find_mistake(text) {
-                warn_about_variable(&subject, &mistake);
-            }
-            return Self::of_template(text, &subject, expand);
+        if reference::is_reference(text) {
+            return Self::of_reference(text, expand).map_err(|error| error.context(subject));
         }
+        let content = Self::of_template(text, &subject, expand)?;
+        if let Some(broken) = find_broken(text).or_else(|| find_broken_placeholder(text)) {
+            return Err(broken_error(&broken, "; if it is meant as text, add --literal NAME").context(subject));
+        }
+        if let Some(mistake) = find_mistake(text) {
+            warn_about_variable(&subject, &mistake);
+        }
+        Ok(content)
+    }
+
+    fn of_reference(text: &str, expand: Expand<'_>) -> Result<Self> {
         let (uri, filters) = reference::split_filters(text);
-        placeholder(0..uri.len(), filters, expand).map(Self::Whole).map_err(|error| error.context(subject))
+        let placeholder = placeholder(0..uri.len(), filters, expand)?;
+        if placeholder.may_be_cut() {
+            let advice =
+                "add it, and in an env file quote the value, or write \\# for make; for all keys, add ` | json`";
+            return Err(missing_key_error().with_advice(advice).into());
+        }
+        Ok(Self::Whole(placeholder))
     }
 
     /// Reads a template from a file, or from standard input.
@@ -54,12 +69,20 @@ impl Content {
         let name = streams::name(file);
         let text = streams::open(file).and_then(|input| dotenv::decode_from(input, MAX_TEMPLATE));
         let text = text.map_err(|error| Error::usage(error).context(&name))?;
-        if let Some(Mistake { offset, advice, .. }) = find_mistake(&text) {
-            log::warn!("{}: this text stays as it is; if it means a secret, {advice}", locate(&name, &text, offset));
-        } else if !has_placeholder(&text) {
+        Self::of_file(&text, &name)
+    }
+
+    /// Parses the template of a file. It may have any text outside its placeholders.
+    pub fn of_file(text: &str, name: &str) -> Result<Self> {
+        if let Some(broken) = find_broken_placeholder(text) {
+            return Err(broken_error(&broken, "").context(locate(&name, text, broken.offset)));
+        }
+        if let Some(Mistake { offset, advice, .. }) = find_mistake(text) {
+            log::warn!("{}: this text stays as it is; if it means a secret, {advice}", locate(&name, text, offset));
+        } else if !has_placeholder(text) {
             log::warn!("{name} has no placeholder: for a secret, write {{{{ openbao+kv2://MOUNT/PATH#KEY }}}}");
         }
-        Self::of_template(&text, &name, &mut verbatim(&text))
+        Self::of_template(text, &name, &mut verbatim(text))
     }
 
     fn of_template(text: &str, subject: &dyn Display, expand: Expand<'_>) -> Result<Self> {
@@ -131,6 +154,11 @@ pub fn verbatim(text: &str) -> impl FnMut(Range<usize>, Position) -> Result<Zero
 
 pub fn has_placeholder(text: &str) -> bool {
     placeholders(text).next().is_some()
+}
+
+/// Returns the error for a broken reference. Its message ends with `alternative`.
+pub fn broken_error(broken: &Mistake, alternative: &str) -> Error {
+    Error::usage(format!("{}: {}{alternative}", Code::InvalidUri, broken.describe()))
 }
 
 pub fn warn_about_variable(subject: impl Display, Mistake { advice, .. }: &Mistake) {

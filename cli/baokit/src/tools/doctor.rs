@@ -38,6 +38,8 @@ pub async fn execute(arguments: Arguments, options: &Options, environment: &Envi
             return Err(Error::usage("--url can't be used with --dev or --secrets-api"));
         }
         environment.set("OPENBAO_URL", url);
+        // The flag settles which server is meant. As with an address from code, the credential applies to it.
+        ["BAO_URL", "BAO_ADDR", "VAULT_URL", "VAULT_ADDR"].into_iter().for_each(|name| environment.remove(name));
     }
     let mut facts = Facts::new();
     if let Some(path) = &env_file {

@@ -32,7 +32,7 @@ fn through_proxy(real: &Real, rules: &str, arguments: &[&str]) -> (Proxy, Comman
 fn run_reads_thirty_secrets_with_few_requests_and_connections() {
     let real = raft_server();
     let rules = "log stdout format raw daemon\n option dontlognull\n log-format '%cp %HP'";
-    let (proxy, mut command) = through_proxy(&real, rules, &["run", "--", "sh", "-c", "echo $S0 $S29"]);
+    let (proxy, mut command) = through_proxy(&real, rules, &["run", "--render-all", "--", "sh", "-c", "echo $S0 $S29"]);
     for number in 0..30 {
         real.write(&format!("secret/{number}"), json!({"key": number}));
         command.env(format!("S{number}"), format!("openbao+kv2://secret/{number}#key"));

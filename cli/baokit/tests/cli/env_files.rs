@@ -10,7 +10,7 @@ fn run(text: &str, arguments: &[&str]) -> Outcome {
     fixture.put("prod/db", json!({"password": "s3cr3t"}));
     fixture.put("a%20b%23c/db", json!({"password": "escaped"}));
     fixture.file(".env", text);
-    let mut command = fixture.command(&["run", "--env-file=.env"]);
+    let mut command = fixture.command(&["run", "--env-file=.env", "--render=INHERITED"]);
     command.args(arguments).env("STAGE", "prod").env("INHERITED", "openbao+kv2://secret/prod/db#password").finish()
 }
 

@@ -81,7 +81,7 @@ fn decoded_bytes_reach_a_file_but_no_variable() {
     let filtered = "openbao+kv2://secret/app#wrapped | base64-decode";
     fixture.command(&["inject", "-o", "out"]).feed(format!("{{{{ {filtered} }}}}")).quiet();
     assert_eq!(fs::read(fixture.home().join("out")).unwrap(), bytes);
-    fixture.command(&["run", "true"]).env("A", filtered).finish().failure(2, "use --file");
+    fixture.command(&["run", "--render=A", "true"]).env("A", filtered).finish().failure(2, "use --file");
 }
 
 #[test]
@@ -92,7 +92,7 @@ fn certificate_has_its_parameters_and_complete_pem_files() {
     let uri = "openbao+pki://pki/web?common_name=a.test&alt_names=b.test,c.test&ip_sans=127.0.0.1,::1&ttl=3h";
     real.fixture.file("both.tpl", format!("{{{{ {uri}#certificate }}}}{{{{ {uri}#private_key }}}}"));
     let keys = ["certificate", "private_key", "issuing_ca", "ca_chain"];
-    let mut command = real.command(&["run", "--template=both.tpl=both"]);
+    let mut command = real.command(&["run", "--render=CA", "--template=both.tpl=both"]);
     command.args(keys.map(|key| format!("--file=./{key}={uri}#{key}"))).env("CA", format!("{uri}#issuing_ca"));
     let script = r#"mkdir saved; cp certificate private_key issuing_ca ca_chain both saved; printf %s "$CA""#;
     assert_eq!(command.args(["sh", "-c", script]).finish().quiet(), ca);

@@ -20,7 +20,7 @@ fn each_change_names_its_server_and_what_bao_would_use() {
     let real = Real::new();
     let url = real.server.url();
     real.put("app/db", value());
-    let target = format!("baokit: server {url} (OPENBAO_URL), root namespace; BAO_ADDR is ignored\n");
+    let target = format!("baokit: server {url} (OPENBAO_URL), root namespace; VAULT_ADDR is ignored\n");
     real.fixture.file("folder.json", r#"{"db": {"password": "marker"}}"#);
     for line in [
         "import --replace --dry-run secret/imported/ folder.json",
@@ -35,12 +35,13 @@ fn each_change_names_its_server_and_what_bao_would_use() {
         "destroy --all -r secret/copy/ --yes",
     ] {
         let mut command = real.command(&line.split(' ').collect::<Vec<_>>());
-        let printed = command.env("OPENBAO_URL", url).env("BAO_ADDR", STAGING).finish().warning(&target);
+        let printed =
+            command.env("OPENBAO_URL", url).env_remove("BAO_ADDR").env("VAULT_ADDR", STAGING).finish().warning(&target);
         assert!(!printed.contains("server"), "{printed}");
     }
     for line in ["read secret/app/db#password", "delete secret/app/db", "list secret/"] {
         let mut command = real.command(&line.split(' ').collect::<Vec<_>>());
-        command.env("OPENBAO_URL", url).env("BAO_ADDR", STAGING).finish().quiet();
+        command.env("OPENBAO_URL", url).env_remove("BAO_ADDR").env("VAULT_ADDR", STAGING).finish().quiet();
     }
 }
 
@@ -55,17 +56,13 @@ fn only_variables_that_disagree_are_called_ignored() {
     wait_until("the mount is ready", || write.env("BAO_NAMESPACE", "team").feed("{}").status.success());
 
     let quoted = format!("\"{url}/\"");
-    let cases: [(&[(&str, &str)], &str); 6] = [
+    let cases: [(&[(&str, &str)], &str); 5] = [
         (&[], "(BAO_ADDR), root namespace"),
         (&[("OPENBAO_URL", &url), ("BAO_ADDR", &quoted)], "(OPENBAO_URL), root namespace"),
         (&[("VAULT_ADDR", STAGING), ("BAO_NAMESPACE", "team")], "(BAO_ADDR), namespace team (BAO_NAMESPACE)"),
         (
             &[("OPENBAO_NAMESPACE", "team"), ("BAO_NAMESPACE", "team/")],
             "(BAO_ADDR), namespace team (OPENBAO_NAMESPACE)",
-        ),
-        (
-            &[("OPENBAO_NAMESPACE", "team"), ("BAO_NAMESPACE", "")],
-            "(BAO_ADDR), namespace team (OPENBAO_NAMESPACE); BAO_NAMESPACE is ignored",
         ),
         (
             &[

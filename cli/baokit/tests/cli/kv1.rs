@@ -69,7 +69,7 @@ fn run_and_inject_resolve_kv1_beside_kv2() {
     let legacy = Legacy::new();
     for mounts in ["", LISTED] {
         let from = ["--from=A_=team/legacy/app", "--from=B_=secret/new", "--from=optional:team/legacy/none/"];
-        let mut run = legacy.command(mounts, &["run", "--file=F=team/legacy/app#key"]);
+        let mut run = legacy.command(mounts, &["run", "--render-all", "--file=F=team/legacy/app#key"]);
         run.args(from).args(["sh", "-c", r#"echo $A_KEY $B_KEY $C ${D-unset} $(cat "$F")"#]);
         run.env("C", "openbao+kv1://team/legacy/sub/a%20b#port")
             .env("D", "optional:openbao+kv1://team/legacy/none#key");
@@ -94,7 +94,7 @@ fn wrong_scheme_and_changes_are_explained() {
     for mounts in ["", LISTED] {
         let named = "read it as openbao+kv1://team/legacy/app";
         legacy.command(mounts, &["read", "openbao+kv2://team/legacy/app"]).finish().failure(2, named);
-        let mut optional = legacy.command(mounts, &["run", "--from=team/legacy/app", "true"]);
+        let mut optional = legacy.command(mounts, &["run", "--render=A", "--from=team/legacy/app", "true"]);
         optional.env("A", "optional:openbao+kv2://team/legacy/app#key").finish().failure(2, named);
         for uri in ["team/legacy/app", "openbao+kv1://team/legacy/app"] {
             for arguments in [
@@ -131,7 +131,14 @@ fn other_leases_are_shared_revoked_and_never_read() {
     fixture.command(&["read", "queue/creds/app"]).env("BAO_ADDR", rabbitmq).finish().failure(2, advice);
     assert_eq!(leases(), [0, 0]);
 
-    let mut run = fixture.command(&["run", "--from=Q_=openbao+lease://queue/app", "printenv", "Q_USERNAME", "NAME"]);
+    let mut run = fixture.command(&[
+        "run",
+        "--render=NAME",
+        "--from=Q_=openbao+lease://queue/app",
+        "printenv",
+        "Q_USERNAME",
+        "NAME",
+    ]);
     let output = run.env("NAME", "openbao+lease://queue/app#username").finish().success();
     let [first, second] = output.lines().collect::<Vec<_>>()[..] else { panic!("{output}") };
     assert_eq!((first, leases()), (second, [1, 1]));

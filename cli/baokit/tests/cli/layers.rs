@@ -60,7 +60,7 @@ fn override_lets_the_later_source_win() {
         assert_eq!(run(&["--override", "printenv", "MODE"]).quiet().trim(), expected, "{sources:?}");
     }
     let mut command = fixture.command(&["run", "--override", "--from=secret/base", "--from=optional:secret/missing"]);
-    command.args(["printenv", "MODE", "PORT"]).env("MODE", "openbao+kv2://secret/prod#mode");
+    command.args(["--render=MODE", "printenv", "MODE", "PORT"]).env("MODE", "openbao+kv2://secret/prod#mode");
     assert_eq!(command.finish().quiet(), "base\n1\n");
 }
 

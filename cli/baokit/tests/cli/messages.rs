@@ -23,8 +23,8 @@ const ERRORS: &[(&str, &str, &str)] = &[
     ("text for a whole secret", "echo text | baokit write secret/new", "echo text | baokit write secret/new#key"),
     (
         "a missing secret in a variable",
-        "TOKEN=openbao+kv2://secret/app/apo#token baokit run -- true",
-        "TOKEN=openbao+kv2://secret/app/api#token baokit run -- true",
+        "TOKEN=openbao+kv2://secret/app/apo#token baokit run --render TOKEN -- true",
+        "TOKEN=openbao+kv2://secret/app/api#token baokit run --render TOKEN -- true",
     ),
     (
         "another tenant's mount",

@@ -60,7 +60,8 @@ impl Manager {
 
     fn supervise(&self, script: &str) -> Command {
         let script = format!("{PRELUDE}{script}");
-        let mut command = self.fixture.command(&["run", "--watch", "--interval=1s", "--", "python3", "-c", &script]);
+        let mut command =
+            self.fixture.command(&["run", "--render=KEY", "--watch", "--interval=1s", "--", "python3", "-c", &script]);
         command.env("KEY", "openbao+kv2://secret/app#key").env("NOTIFY_SOCKET", &self.address);
         command
     }

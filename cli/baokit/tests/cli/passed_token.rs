@@ -110,7 +110,7 @@ fn secret_may_not_replace_the_token_or_its_address() {
     let fixture = Fixture::new();
     fixture.put("app", json!({"key": "one"}));
     for name in ["VAULT_TOKEN", "VAULT_ADDR"] {
-        let mut command = fixture.command(&["run", "--pass-token", "true"]);
+        let mut command = fixture.command(&["run", "--pass-token", "--render", name, "true"]);
         command.env(name, "openbao+kv2://secret/app#key").finish().failure(2, &format!("would both set {name}"));
     }
 }

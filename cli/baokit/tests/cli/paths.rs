@@ -53,7 +53,7 @@ fn names_are_written_as_list_prints_them() {
 fn variable_needs_the_full_uri() {
     let fixture = Fixture::new();
     let outcome = fixture.command(&["run", "printenv", "A"]).env("A", "secret/db#password").finish();
-    assert_eq!(outcome.warning("passed on as it is"), "secret/db#password\n");
+    outcome.failure(2, "add the scheme");
     assert!(fixture.server.requests().is_empty());
 }
 

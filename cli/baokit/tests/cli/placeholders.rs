@@ -35,8 +35,8 @@ fn env_file_is_filled_with_any_quoting() {
 fn inherited_variable_is_filled_only_with_render() {
     let fixture = fixture();
     let mut command = fixture.command(&["run", "--render=A", "printenv", "A", "MESSAGE"]);
-    let output = command.env("A", URL).env("MESSAGE", URL).finish().warning("add --render MESSAGE");
-    assert_eq!(output, format!("postgres://app:{ENCODED}@db/app\n{URL}\n"));
+    let output = command.env("A", URL).env("MESSAGE", format!("Use {URL}")).finish().warning("add --render MESSAGE");
+    assert_eq!(output, format!("postgres://app:{ENCODED}@db/app\nUse {URL}\n"));
     // A stranger's text can't stop the start either.
     command.env("MESSAGE", "Fix {{ openbao+kv2://secret/missing | unknown").finish().success();
     command.env_remove("A").finish().failure(2, "--render A: the variable isn't set");
@@ -101,7 +101,14 @@ fn filters_encode_the_value() {
 fn filter_needs_no_braces_or_spaces() {
     let fixture = fixture();
     fixture.put("odd", json!({"a|b": "bar"}));
-    let mut command = fixture.command(&["run", "--file=./c=secret/db#password|url", "sh", "-c", "echo $A $B $(cat c)"]);
+    let mut command = fixture.command(&[
+        "run",
+        "--render-all",
+        "--file=./c=secret/db#password|url",
+        "sh",
+        "-c",
+        "echo $A $B $(cat c)",
+    ]);
     command.env("A", "optional:openbao+kv2://secret/db#password|url").env("B", "openbao+kv2://secret/odd#a|b | json");
     assert_eq!(command.finish().quiet(), format!("{ENCODED} \"bar\" {ENCODED}\n"));
     fixture.run(&["run", "--from=optional:secret/db | json", "true"]).failure(2, "takes no filters");
@@ -135,6 +142,11 @@ fn other_braces_stay() {
     let fixture = fixture();
     let foreign = "{{ .Name }} ${{ secrets.A }} {{#if a}}{{/if}} {{ a/b }} {{ https://a.test/b#c }} {{}} {{ }} }} {{";
     assert_eq!(inject(&fixture, foreign).warning("has no placeholder"), foreign);
+}
+
+#[test]
+fn malformed_placeholder_is_an_error() {
+    let fixture = fixture();
     for (text, advice) in [
         ("{{ secret/db#key }}", "write {{ openbao+kv2://MOUNT/PATH#KEY }}"),
         ("{{secret/db#key|url}}", "write {{ openbao+kv2://MOUNT/PATH#KEY }}"),
@@ -142,7 +154,8 @@ fn other_braces_stay() {
         ("{{ vault+kv2://secret/db#key }}", "write openbao+kv2://"),
         ("{{ \"openbao+kv2://secret/db#key\" }}", "without the quotes"),
     ] {
-        assert_eq!(inject(&fixture, text).warning(advice), text);
+        let stderr = inject(&fixture, &format!("# A comment\nkey: {text}")).failure(2, advice);
+        assert!(stderr.contains("line 2: INVALID_URI"), "{stderr}");
     }
 }
 
@@ -153,8 +166,17 @@ fn value_is_never_expanded_again() {
     assert_eq!(inject(&fixture, "{{ @app#text }}").quiet(), nested);
     assert_eq!(inject(&fixture, "{{ @app#open }} @db#port }}").success(), "{{ openbao+kv2://secret/db#port }}");
     fixture.file(".env", "A={{ openbao+kv2://secret/app#text }}\nB={{ openbao+kv2://secret/app#uri }}");
-    let output =
-        fixture.run(&["run", "--env-file=.env", "--expand", "--from=secret/app", "printenv", "A", "TEXT", "B"]);
+    let output = fixture.run(&[
+        "run",
+        "--env-file=.env",
+        "--expand",
+        "--from=secret/app",
+        "--literal=URI",
+        "printenv",
+        "A",
+        "TEXT",
+        "B",
+    ]);
     assert_eq!(output.warning("holds a reference"), format!("{nested}\n{nested}\nopenbao+kv2://secret/db#password\n"));
 }
 

@@ -57,7 +57,7 @@ fn each_output_follows_its_own_secret_and_warns_once() {
     fixture.put("pair", json!({"user": "one", "password": "one"}));
     fixture.api("DELETE", "secret/data/folder/gone", Value::Null);
     let mut command = fixture.command(&WATCH);
-    command.args(["--from=secret/unusable", "--from=secret/folder/", "--from=optional:secret/data/x"]);
+    command.args(["--from=secret/unusable", "--from=secret/folder/", "--render-all"]);
     for (name, path) in [("A", "deleted#key"), ("B", "pair#user"), ("C", "pair#password"), ("D", "rotated#key")] {
         command.env(name, format!("openbao+kv2://secret/{path}"));
     }
@@ -72,7 +72,7 @@ fn each_output_follows_its_own_secret_and_warns_once() {
     }
     process.signal(Signal::TERM);
     let warnings = process.wait().stderr;
-    for warning in ["A: SECRET_DELETED", "C: FRAGMENT", "would set LD_", "folder/gone", "OPTIONAL_SECRET_MISSING"] {
+    for warning in ["A: SECRET_DELETED", "C: FRAGMENT", "would set LD_", "folder/gone"] {
         assert_eq!(warnings.matches(warning).count(), 1, "{warning}: {warnings}");
     }
 }
@@ -113,7 +113,7 @@ fn rejected_login_causes_one_warning() {
     real.write("secret/other", json!({"key": "one"}));
     let [role_id, secret_id] = approle(real.server.address());
     let mut command = real.command(&WATCH);
-    command.args(["--from=A_=secret/app", "sh", "-c", "echo ready; exec sleep 120"]);
+    command.args(["--from=A_=secret/app", "--render=B", "sh", "-c", "echo ready; exec sleep 120"]);
     command.env("B", "openbao+kv2://secret/other#key").env_remove("BAO_TOKEN");
     let mut process = command.env("BAO_ROLE_ID", role_id).env("BAO_SECRET_ID", &secret_id).start();
     process.wait_for("ready");

@@ -20,7 +20,7 @@ fn fixture() -> Fixture {
 #[test]
 fn references_to_one_secret_share_a_request() {
     let fixture = fixture();
-    let mut command = fixture.command(&["run", "--", "printenv", "A", "B", "PLAIN"]);
+    let mut command = fixture.command(&["run", "--render-all", "--", "printenv", "A", "B", "PLAIN"]);
     command.env("A", PASSWORD).env("B", format!("{DB}#max-connections")).env("PLAIN", "https://example.com/#a");
     let output = command.env("TENANT_ALLOWED_MOUNTS", "secret").finish().success();
     assert_eq!(output, format!("{MARKER}\n5\nhttps://example.com/#a\n"));
@@ -40,7 +40,7 @@ fn no_references_need_no_server() {
 #[test]
 fn command_replaces_baokit() {
     let fixture = fixture();
-    let script = r#"echo $$; exec "$0" run -- sh -c 'echo $$; kill -USR1 $$'"#;
+    let script = r#"echo $$; exec "$0" run --render A -- sh -c 'echo $$; kill -USR1 $$'"#;
     let outcome = fixture.program("sh").args(["-c", script, BINARY]).env("A", PASSWORD).finish();
     let (before, after) = outcome.stdout.trim().split_once('\n').unwrap();
     assert_eq!(before, after);
@@ -68,7 +68,7 @@ fn failed_start_has_the_exit_code_of_a_shell() {
 #[test]
 fn every_missing_secret_is_named() {
     let fixture = fixture();
-    let mut command = fixture.command(&["run", "--", "touch", "started"]);
+    let mut command = fixture.command(&["run", "--render-all", "--", "touch", "started"]);
     command.env("FOUND", PASSWORD).env("NO_KEY", format!("{DB}#user")).env("NO_SECRET", "openbao+kv2://secret/x#y");
     let message = command.finish().failure(3, "baokit: NO_KEY: ");
     assert!(message.contains("baokit: NO_SECRET: ") && !message.contains("s3cr3t"), "{message}");
@@ -78,8 +78,14 @@ fn every_missing_secret_is_named() {
 #[test]
 fn optional_reference_tolerates_only_a_missing_secret() {
     let fixture = fixture();
-    let mut command =
-        fixture.command(&["run", "--from=optional:openbao+kv2://secret/x", "sh", "-c", "echo ${A-unset} $B"]);
+    let mut command = fixture.command(&[
+        "run",
+        "--render-all",
+        "--from=optional:openbao+kv2://secret/x",
+        "sh",
+        "-c",
+        "echo ${A-unset} $B",
+    ]);
     command.env("A", format!("optional:{DB}#user")).env("B", format!("optional:{DB}#max-connections"));
     assert_eq!(command.finish().success(), "unset 5\n");
     command.env("BAO_TOKEN", "revoked").env("TENANT_ALLOWED_MOUNTS", "secret").finish().failure(4, "A: ");
@@ -93,7 +99,7 @@ fn misspelt_reference_is_an_error() {
         "openbao+kv2:/secret/db#password",
         "hashicorp+kv2",
     ] {
-        let outcome = fixture().command(&["run", "true"]).env("A", uri).finish();
+        let outcome = fixture().command(&["run", "--render=A", "true"]).env("A", uri).finish();
         assert!(!outcome.status.success() && outcome.stderr.starts_with("baokit: A: "), "{outcome:?}");
     }
 }
@@ -147,7 +153,7 @@ fn from_rejects_keys_that_cannot_be_variables() {
         (json!({"LD_PRELOAD": "s3cr3t"}), "--allow LD_PRELOAD"),
     ] {
         fixture.put("app", secret);
-        let mut command = fixture.command(&["run", "--from", "openbao+kv2://secret/app", "true"]);
+        let mut command = fixture.command(&["run", "--render=TAKEN", "--from", "openbao+kv2://secret/app", "true"]);
         assert!(!command.env("TAKEN", PASSWORD).finish().failure(2, message).contains("s3cr3t"));
     }
     fixture.run(&["run", "--from", PASSWORD, "true"]).failure(2, "has no keys");
@@ -190,7 +196,7 @@ fn own_credentials_are_removed_unless_requested() {
 #[test]
 fn dev_server_stays_for_a_command_that_gets_its_credentials() {
     let fixture = fixture();
-    let script = r#"printf one | "$0" write "$1" >&2 && A="$1" "$0" run printenv A"#;
+    let script = r#"printf one | "$0" write "$1" >&2 && A="$1" "$0" run --render A printenv A"#;
     let arguments = ["run", "--dev", "--keep-credentials", "sh", "-c", script, BINARY, PASSWORD];
     assert_eq!(fixture.command(&arguments).env("OPENBAO_URL", fixture.server.url()).finish().success(), "one\n");
     assert!(fixture.server.requests().is_empty());
@@ -217,7 +223,7 @@ fn frozen_server_is_named_while_waiting() {
     let url = format!("http://{}", frozen.local_addr().unwrap());
     // Without mounts, the first request looks them up.
     let processes = ["", "secret"].map(|mounts| {
-        let mut command = fixture.command(&["run", "true"]);
+        let mut command = fixture.command(&["run", "--render=A", "true"]);
         command.env("A", PASSWORD).env("BAO_ADDR", &url).env("TENANT_ALLOWED_MOUNTS", mounts).start()
     });
     for process in processes {

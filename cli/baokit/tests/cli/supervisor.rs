@@ -26,7 +26,7 @@ fn fixture() -> Fixture {
 }
 
 fn supervise(fixture: &Fixture, options: &[&str], script: &str) -> Command {
-    let mut command = fixture.command(&["run"]);
+    let mut command = fixture.command(&["run", "--render-all"]);
     command.args(options).args(["--", "sh", "-c", script]).env("TMPDIR", fixture.home());
     command
 }
@@ -214,7 +214,7 @@ fn sighup_does_not_cancel_a_restart() {
     let fixture = fixture();
     let script = format!("trap 'exit 0' HUP; trap 'kill -HUP $PPID' TERM; echo $KEY; {IDLE}");
     let mut command = fixture.program("env");
-    command.args(["--default-signal", BINARY, "run"]).args(WATCH).args(["sh", "-c", &script]);
+    command.args(["--default-signal", BINARY, "run", "--render=KEY"]).args(WATCH).args(["sh", "-c", &script]);
     let mut process = command.env("KEY", KEY).start();
     process.wait_for("one");
     fixture.put("app", json!({"key": "two"}));

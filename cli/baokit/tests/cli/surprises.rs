@@ -1,4 +1,4 @@
-//! Warnings about a variable that probably isn't what the user meant.
+//! Errors and warnings about a variable that probably isn't what the user meant.
 
 use std::path::Path;
 
@@ -6,7 +6,7 @@ use serde_json::json;
 
 use crate::support::{BINARY, Fixture, Launch};
 
-const WHOLE: &str = "DB_USER gets all keys of openbao+kv2://secret/db";
+const WHOLE: &str = "DB_USER: INVALID_URI: the reference has no #key";
 
 fn fixture() -> Fixture {
     let fixture = Fixture::new();
@@ -19,32 +19,34 @@ fn is_installed(fixture: &Fixture, tool: &str, argument: &str) -> bool {
 }
 
 #[test]
-fn whole_secret_in_a_variable_warns_unless_it_has_a_filter() {
+fn whole_secret_in_a_variable_needs_a_filter() {
     let fixture = fixture();
-    let run = |value: &str| fixture.command(&["run", "printenv", "DB_USER"]).env("DB_USER", value).finish();
-    let outcome = run("openbao+kv2://secret/db");
-    assert!(outcome.stderr.contains("| json") && !outcome.stderr.contains("canary"), "{outcome:?}");
-    let whole: serde_json::Value = serde_json::from_str(&outcome.warning(WHOLE)).unwrap();
-    let meant: serde_json::Value = serde_json::from_str(&run("openbao+kv2://secret/db | json").quiet()).unwrap();
-    assert_eq!(whole, meant);
+    fixture.server.clear_requests();
+    let run =
+        |value: &str| fixture.command(&["run", "--render-all", "printenv", "DB_USER"]).env("DB_USER", value).finish();
+    for uri in ["openbao+kv2://secret/db", "optional:openbao+kv2://secret/db", "openbao+database://database/app"] {
+        assert!(run(uri).failure(2, WHOLE).contains("| json"));
+        fixture.file(".env", format!("DB_USER={uri} #user"));
+        fixture.run(&["run", "--env-file=.env", "true"]).failure(2, WHOLE);
+    }
+    assert!(fixture.server.requests().is_empty());
 
+    assert_eq!(run("openbao+kv2://secret/db | json").json(), fixture.get("db"));
     fixture.put("nested", json!({"object": {"a": 1}}));
     run("openbao+kv2://secret/nested#object").quiet();
-    run("optional:openbao+kv2://secret/db").warning(WHOLE);
     fixture.run(&["run", "--file=ALL=secret/db", "true"]).quiet();
-    fixture.add_database("1h");
-    run("openbao+database://database/app").warning("DB_USER gets all keys");
 }
 
 #[test]
-fn reference_that_make_cuts_causes_a_warning() {
+fn reference_that_make_cuts_stops_the_start() {
     let fixture = fixture();
     if !is_installed(&fixture, "make", "-s") {
         return eprintln!("skipped: make isn't installed");
     }
-    fixture.file("Makefile", format!("include .env\nexport\nall:\n\t@'{BINARY}' run printenv DB_USER\n"));
+    fixture
+        .file("Makefile", format!("include .env\nexport\nall:\n\t@'{BINARY}' run --render DB_USER printenv DB_USER\n"));
     fixture.file(".env", "DB_USER=openbao+kv2://secret/db#user\n");
-    fixture.program("make").finish().warning(WHOLE);
+    fixture.program("make").finish().failure(2, WHOLE);
     fixture.file(".env", "DB_USER=openbao+kv2://secret/db\\#user\n");
     assert_eq!(fixture.program("make").finish().quiet(), "app\n");
 }
@@ -58,7 +60,7 @@ fn example_env_files_survive_a_shell_and_node() {
         [("app.env", "DB_USER", "app\n"), ("url.env", "DB_URL", "postgres://app:canary@db/app\n")]
     {
         let file = examples.join(file);
-        let run = [BINARY, "run", "--render", name, "printenv", name];
+        let run = [BINARY, "run", "--render-all", "printenv", name];
         let mut shell = fixture.program("sh");
         shell.args(["-c", r#"set -a; . "$0"; exec "$@""#]).arg(&file).args(run);
         assert_eq!(shell.finish().quiet(), expected);
@@ -71,15 +73,18 @@ fn example_env_files_survive_a_shell_and_node() {
 }
 
 #[test]
-fn from_warns_about_a_stored_reference() {
+fn from_rejects_a_stored_reference() {
     let fixture = fixture();
     for stored in ["openbao+kv2://secret/db#password", "postgres://canary:{{ openbao+kv2://secret/db#password }}@db"] {
         fixture.put("app", json!({"link": stored, "secrets_store": "openbao+kv2://secret/store"}));
         let outcome = fixture.run(&["run", "--from=secret/app", "printenv", "LINK"]);
         assert!(outcome.stderr.lines().count() == 1 && !outcome.stderr.contains("canary"), "{outcome:?}");
-        assert_eq!(outcome.warning("--literal LINK").trim(), stored);
-        fixture.run(&["run", "--from=secret/app", "--literal=LINK", "true"]).quiet();
+        outcome.failure(2, "--literal LINK");
+        let literal = fixture.run(&["run", "--from=secret/app", "--literal=LINK", "printenv", "LINK"]);
+        assert_eq!(literal.quiet().trim(), stored);
     }
+    fixture.put("app", json!({"note": "Write {{ openbao+kv2://secret/db#password }} into the template"}));
+    fixture.run(&["run", "--from=secret/app", "true"]).warning("--literal NOTE");
 }
 
 #[test]
@@ -98,10 +103,10 @@ fn from_warns_if_upper_case_hides_a_variable_from_its_tool() {
 }
 
 #[test]
-fn path_without_a_scheme_warns_once_and_stays_text() {
+fn path_in_another_mount_warns_once_and_stays_text() {
     let fixture = fixture();
     let arguments = ["run", "--env-file=app.env", "printenv", "DB_PASSWORD"];
-    for path in ["secret/canary#password", "team/kv/canary#password", "legacy/canary#password"] {
+    for path in ["team/kv/canary#password", "legacy/canary#password"] {
         let mounts = "TENANT_ALLOWED_MOUNTS='secret, team/kv,openbao+kv1:legacy'\n";
         fixture.file("app.env", format!("DB_PASSWORD=\"{path}\"\n{mounts}"));
         let assigned = fixture.run(&arguments);
@@ -127,14 +132,10 @@ fn path_outside_the_mounts_or_without_a_key_does_not_warn() {
 }
 
 #[test]
-fn from_warns_about_a_null() {
+fn from_sets_no_variable_for_a_null() {
     let fixture = fixture();
-    fixture.file("app.yaml", "user: canary\npassword:\n");
+    fixture.file("app.yaml", "user: app\npassword:\nword: 'null'\n");
     fixture.run(&["import", "secret/app", "app.yaml"]).success();
-    let outcome = fixture.run(&["run", "--from=secret/app", "printenv", "PASSWORD"]);
-    assert!(outcome.stderr.lines().count() == 1 && !outcome.stderr.contains("canary"), "{outcome:?}");
-    assert_eq!(outcome.warning("is null, so PASSWORD gets the text null"), "null\n");
-
-    fixture.put("app", json!({"password": "null"}));
-    fixture.run(&["run", "--from=secret/app", "true"]).quiet();
+    let outcome = fixture.run(&["run", "--from=secret/app", "sh", "-c", "echo $USER ${PASSWORD-unset} $WORD"]);
+    assert_eq!(outcome.quiet(), "app unset null\n");
 }

@@ -44,7 +44,7 @@ fn token_helper_gets_the_address_in_use() {
         format!(r#"test "$BAO_ADDR $VAULT_ADDR" = "{0} {0}" && echo {token} || echo prod"#, staging.server.url());
     production.file(".bao", format!("token_helper = {:?}", production.script("helper", &body)));
     let mut read = without_token(production.command(&["read", KEY]));
-    read.env("VAULT_ADDR", production.server.url()).env("OPENBAO_URL", staging.server.url());
+    read.env_remove("BAO_ADDR").env("VAULT_ADDR", production.server.url()).env("OPENBAO_URL", staging.server.url());
     assert_eq!(read.finish().success(), "one");
     assert!(production.server.requests().is_empty());
 }
@@ -140,7 +140,8 @@ fn stored_login_is_read_again_after_a_rejection() {
             fixture.file(".bao", format!("token_helper = {helper:?}"));
         }
         let script = "echo $KEY; test $KEY = two || exec sleep 120";
-        let mut command = without_token(fixture.command(&["run", "--watch", "--interval=1s", "sh", "-c", script]));
+        let mut command =
+            without_token(fixture.command(&["run", "--render=KEY", "--watch", "--interval=1s", "sh", "-c", script]));
         let mut process = command.env("KEY", KEY).start();
         process.wait_for("one");
         fixture.api("POST", "auth/token/revoke", json!({"token": first}));
@@ -163,7 +164,8 @@ fn new_login_is_renewed_soon_after_a_rejection() {
     let is_renewed =
         || fixture.server.requests().iter().any(|it| it.target.ends_with("renew-self") && it.status == 200);
     let first = log_in("9s");
-    let mut command = without_token(fixture.command(&["run", "--watch", "--interval=1h", "sleep", "120"]));
+    let mut command =
+        without_token(fixture.command(&["run", "--render=KEY", "--watch", "--interval=1h", "sleep", "120"]));
     let mut process = command.env("KEY", KEY).start();
     wait_until("the first token is renewed", is_renewed);
     fixture.api("POST", "auth/token/revoke", json!({"token": first}));
@@ -197,7 +199,7 @@ fn message_for_an_expired_token_suggests_a_login() {
     real.post("auth/token/revoke", json!({"token": token}));
     real.fixture.file(".vault-token", token);
     for (variable, mounts) in [("", ""), ("", "secret"), (token, ""), (token, "secret")] {
-        for arguments in [&["read", KEY][..], &["run", "--watch", "true"]] {
+        for arguments in [&["read", KEY][..], &["run", "--render=KEY", "--watch", "true"]] {
             let mut command = real.command(arguments);
             command.env("BAO_TOKEN", variable).env("TENANT_ALLOWED_MOUNTS", mounts).env("KEY", KEY);
             let message = command.finish().failure(4, "`baokit login`");

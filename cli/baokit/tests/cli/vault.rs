@@ -67,7 +67,7 @@ fn short_paths_follow_the_provider() {
     fixture.put("app", json!({"key": "one"}));
     fixture.run(&["copy", "hashicorp+kv2://secret/app", "secret/a"]).success();
     fixture.run(&["move", "secret/a", "hashicorp+kv2://secret/b"]).success();
-    let mut run = fixture.command(&["run", "--from=secret/b", "printenv", "KEY", "A"]);
+    let mut run = fixture.command(&["run", "--render-all", "--from=secret/b", "printenv", "KEY", "A"]);
     assert_eq!(run.env("A", "hashicorp+kv2://secret/app#key").finish().success(), "one\none\n");
     run.env("B", "openbao+kv2://secret/app#key").finish().failure(2, "one server");
 }

@@ -2,10 +2,11 @@
 
 use super::Client;
 use crate::call::kv2::SecretLocation;
-use crate::error::{Code, Error, Reason, Result};
-use crate::host::{Host, Notice};
-use crate::reference::Reference;
+use crate::error::{Cause, Code, Error, Family, Reason, Result};
+use crate::host::Host;
+use crate::reference::{Reference, reject_unexpanded};
 use crate::secret::Secret;
+use crate::uri::SecretUri;
 
 /// The codes of a missing, deleted or destroyed secret, version or key. A missing mount isn't included, because it
 /// indicates a configuration error.
@@ -41,7 +42,8 @@ impl<H: Host> Client<H> {
     /// # Errors
     /// Those of `read_many`. A result is [`FragmentNotFound`](Code::FragmentNotFound) for a null value, and
     /// [`UnsupportedEngine`](Code::UnsupportedEngine) for a credential that expires, or for an optional KVv2 URI whose
-    /// mount has another engine.
+    /// mount has another engine. It is [`InvalidUri`](Code::InvalidUri) for a missing optional secret whose URI has `$`,
+    /// `{` or `|`, or that exists without the `data/` in its path.
     pub async fn read_references(&self, references: &[impl AsRef<str>]) -> Result<Vec<Result<Option<Secret>>>> {
         let references: Vec<_> = references.iter().map(|text| Reference::split(text.as_ref())).collect();
         let uris: Vec<_> = references.iter().map(|reference| reference.uri.to_owned()).collect();
@@ -58,22 +60,17 @@ impl<H: Host> Client<H> {
         Ok(results)
     }
 
-    /// Checks that an optional secret is really missing, and not just misaddressed. Warns if the URI looks malformed.
-    /// Fails if the mount isn't KVv2, because a read from such a mount also reports the secret as missing.
+    /// Checks that an optional secret is really missing, and not just misaddressed. Fails if the mount isn't KVv2,
+    /// because a read from such a mount also reports the secret as missing.
     async fn confirm_absence(&self, uri: &str, code: Code, mounts: &mut CheckedMounts) -> Result<()> {
-        let warn = |hint: &str| self.host.notice(&Notice::OptionalSecretMissing { uri: self.shared.name(uri), hint });
-        if uri.contains(['$', '{']) {
-            warn("its variable wasn't expanded");
-        } else if uri.contains('|') {
-            warn("only the `baokit` command applies filters");
-        }
+        reject_unexpanded(uri).map_err(|error| error.about(uri.to_owned()))?;
         // A KVv1 URI fails to parse here. It needs no check, because reading it has already confirmed the mount.
         let (Code::SecretNotFound | Code::VersionNotFound, Ok(admitted)) = (code, self.parse_uri(uri)) else {
             return Ok(());
         };
         let at = SecretLocation::from_uri(admitted.uri());
         if let Some(endpoint) = at.copied_endpoint() {
-            warn(&format!("baokit adds {endpoint} itself; leave it out"));
+            self.reject_copied_path(admitted.uri(), endpoint).await?;
         }
         let (mount, _) = at.parts();
         if let Some((_, result)) = mounts.iter().find(|(known, _)| known == mount) {
@@ -82,6 +79,19 @@ impl<H: Host> Client<H> {
         let result = if self.settings.is_via_secrets_api() { Ok(()) } else { self.reject_other_engine(at).await };
         mounts.push((mount.to_owned(), result.clone()));
         result
+    }
+
+    /// Fails if a secret exists without the `endpoint` that its path starts with, as in a policy or an API URL.
+    async fn reject_copied_path(&self, uri: &SecretUri, endpoint: &str) -> Result<()> {
+        let path = uri.path_wire().strip_prefix(endpoint).unwrap_or_default();
+        match self.read(format!("{}://{}/{path}", uri.provider(), uri.mount_wire())).await {
+            Ok(_) => {
+                let reason = format!("the secret exists without {endpoint}, which baokit adds itself");
+                Err(Error::new(Code::InvalidUri).about(uri.to_string()).because(reason).caused_by(Cause::CopiedApiPath))
+            }
+            Err(error) if ABSENCE_CODES.contains(&error.code()) || error.code().family() == Family::Policy => Ok(()),
+            Err(error) => Err(error),
+        }
     }
 
     async fn reject_other_engine(&self, at: SecretLocation<'_>) -> Result<()> {

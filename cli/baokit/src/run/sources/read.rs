@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::pin;
 
-use baokit::{Client, Code, MAX_READS, Secret, SecretValue};
+use baokit::reference::reject_unexpanded;
+use baokit::{Cause, Client, Code, MAX_READS, Secret, SecretValue};
 use futures_util::TryStreamExt;
 use indicatif::ProgressBar;
 use serde_json::{Map, Value};
@@ -128,10 +129,28 @@ async fn folder(client: &Client, reference: &Reference) -> Result<Option<SecretV
     match secrets.expose().as_object().is_some_and(Map::is_empty) {
         false => Ok(Some(secrets)),
         true if reference.is_optional => {
-            // As a secret's URI, it gets the warnings about a mistaken path.
-            client.read_references(&[format!("optional:{}", uri.trim_end_matches(['/', '*']))]).await?;
-            Ok(None)
+            reject_unexpanded(&uri).map_err(|error| error.about(uri.clone()))?;
+            reject_copied_path(client, &location).await.map(|()| None)
         }
         true => Err(baokit::Error::new(Code::SecretNotFound).about(uri).because("the folder has no secrets").into()),
+    }
+}
+
+/// Fails if an empty folder has secrets without the `data/` that its path starts with, as in a policy.
+async fn reject_copied_path(client: &Client, location: &Location) -> Result<()> {
+    let Location::Folder(folder) = location else { return Ok(()) };
+    let admitted = client.settings().tenant().admit_prefix(folder.clone())?;
+    let folder = admitted.prefix();
+    let path = format!("{}/", folder.path_wire());
+    let Some((endpoint @ ("data" | "metadata"), path)) = path.split_once('/') else { return Ok(()) };
+    let meant = Location::parse(client, &format!("{}://{}/{path}", folder.provider(), folder.mount_wire()))?;
+    match meant.paths(client, Stages::Skip).try_next().await {
+        Ok(Some(_)) => {
+            let reason = format!("the folder exists without {endpoint}/, which baokit adds itself");
+            let error = baokit::Error::new(Code::InvalidUri).about(folder.to_string()).because(reason);
+            Err(error.caused_by(Cause::CopiedApiPath).into())
+        }
+        Err(error) if !error.is_denial() => Err(error),
+        _ => Ok(()),
     }
 }

@@ -42,10 +42,7 @@ class ResolverVectorsTest extends ApplicationFixture {
     }
 
     void checkLog(String log) {
-      assertThat(log).doesNotContain("canary");
-      assertThat(log.lines().filter(line -> line.contains(" WARN ")))
-          .hasSize(get("warns") == null ? 0 : 1)
-          .allMatch(line -> line.contains(get("warns")));
+      assertThat(log).doesNotContain("canary", " WARN ");
     }
   }
 

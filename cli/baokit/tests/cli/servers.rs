@@ -1,0 +1,88 @@
+//! Variables that name different servers or namespaces.
+
+use serde_json::json;
+
+use crate::support::{Fixture, Launch};
+
+/// Returns a server whose `secret/app#name` is `name`.
+fn server(name: &str) -> Fixture {
+    let fixture = Fixture::new();
+    fixture.put("app", json!({"name": name}));
+    fixture.server.clear_requests();
+    fixture
+}
+
+#[test]
+fn conflicting_addresses_or_namespaces_stop_every_command() {
+    let (staging, production) = (Fixture::new(), Fixture::new());
+    for line in ["destroy --all secret/app --yes", "read secret/app", "run --from secret/app true", "doctor", "logout"]
+    {
+        let command = || staging.command(&line.split(' ').collect::<Vec<_>>());
+        command().env("OPENBAO_URL", production.server.url()).finish().failure(2, "BAO_ADDR is none of the nodes");
+        for other in ["other", ""] {
+            let outcome = command().env("OPENBAO_NAMESPACE", "team").env("BAO_NAMESPACE", other).finish();
+            outcome.failure(2, "OPENBAO_NAMESPACE and BAO_NAMESPACE differ");
+        }
+    }
+    let mut vault = staging.command(&["read", "hashicorp+kv2://secret/app"]);
+    vault.env("HASHICORP_URL", production.server.url()).env("VAULT_ADDR", staging.server.url());
+    vault.finish().failure(2, "VAULT_ADDR is none of the nodes");
+    assert!(staging.server.requests().is_empty() && production.server.requests().is_empty());
+}
+
+#[test]
+fn one_of_the_nodes_is_no_conflict_in_any_spelling() {
+    let fixture = server("one");
+    let nodes = format!("{},http://127.0.0.1:1", fixture.server.url());
+    let address = format!("HTTP://localhost:{}/", fixture.server.address().port());
+    let mut read = fixture.command(&["read", "secret/app#name"]);
+    assert_eq!(read.env("OPENBAO_URL", nodes).env("BAO_ADDR", address).finish().success(), "one");
+}
+
+#[test]
+fn explicit_server_is_no_conflict() {
+    let fixture = Fixture::new();
+    let run = |arguments: &[&str]| fixture.command(arguments).env("OPENBAO_URL", "http://127.0.0.1:1").finish();
+    run(&["--dev", "list", "secret/"]).success();
+    let outcome = run(&["doctor", "--url", server("one").server.url()]);
+    assert!(!outcome.stderr.contains("BAO_ADDR"), "{outcome:?}");
+}
+
+#[test]
+fn credential_of_another_server_is_not_sent() {
+    let (ours, theirs) = (server("ours"), Fixture::new());
+    let mut read = ours.command(&["read", "secret/app#name"]);
+    read.env_remove("BAO_ADDR").env_remove("BAO_TOKEN").env("OPENBAO_URL", ours.server.url());
+    read.env("VAULT_ADDR", theirs.server.url()).env("VAULT_TOKEN", "canary");
+    let stderr = read.finish().failure(2, "MISSING_SETTING");
+    assert!(stderr.contains(ours.server.url()) && stderr.contains(theirs.server.url()), "{stderr}");
+    assert!(!stderr.contains("canary") && ours.server.requests().is_empty(), "{stderr}");
+
+    ours.file(".vault-token", ours.server.root_token());
+    assert_eq!(read.finish().success(), "ours");
+}
+
+#[test]
+fn env_file_replaces_the_inherited_server_also_for_the_child() {
+    let (staging, production) = (server("staging"), server("production"));
+    let run = |lines: &str| {
+        staging.file(".env", format!("BAO_ADDR={}\n{lines}", staging.server.url()));
+        let script = "echo $NAME ${OPENBAO_URL-unset} ${OPENBAO_NAMESPACE-unset}";
+        let mut command = staging.command(&["run", "--env-file=.env", "--from=secret/app", "sh", "-c", script]);
+        command.env_remove("BAO_ADDR").env_remove("BAO_TOKEN").env("OPENBAO_URL", production.server.url());
+        command.env("OPENBAO_NAMESPACE", "production").env("OPENBAO_TOKEN", staging.server.root_token()).finish()
+    };
+    assert_eq!(run("BAO_NAMESPACE=\nBAO_TOKEN=root").quiet(), "staging unset unset\n");
+    // The inherited token is production's, unless the file names it.
+    run("BAO_NAMESPACE=").failure(2, "OPENBAO_TOKEN is for OPENBAO_URL");
+    assert_eq!(run("BAO_NAMESPACE=\nOPENBAO_TOKEN").quiet(), "staging unset unset\n");
+    run("BAO_NAMESPACE=\nOPENBAO_URL").failure(2, "BAO_ADDR is none of the nodes");
+    assert!(production.server.requests().is_empty());
+}
+
+#[test]
+fn inherited_credential_stays_if_the_env_file_names_the_same_server() {
+    let fixture = server("one");
+    fixture.file(".env", format!("OPENBAO_URL={}", fixture.server.url()));
+    assert_eq!(fixture.run(&["run", "--env-file=.env", "--from=secret/app", "printenv", "NAME"]).quiet(), "one\n");
+}

@@ -1,0 +1,77 @@
+//! Decides which values of settings and variables stop an application's start. It is public for the bindings and the
+//! `baokit` command, and isn't part of the stable API.
+
+use super::{Kind, classify, find_broken, is_one_word, split_scheme};
+use crate::error::{Code, Error, Result};
+
+/// Classifies a value for the libraries' resolvers. `is_variable` means that it is in the process's own environment,
+/// where it is [`Kind::Text`] unless it [evidently](is_evident) refers to a secret.
+///
+/// # Errors
+/// [`Code::InvalidUri`] for a broken reference, for a placeholder, and for a variable that would get a whole secret.
+#[doc(hidden)]
+pub fn classify_setting(value: &str, is_variable: bool) -> Result<Kind<'_>> {
+    match classify(value) {
+        Kind::Reference(_) | Kind::Placeholder if is_variable && !is_evident(value) => Ok(Kind::Text),
+        Kind::Reference(reference) if is_variable && !reference.uri.contains('#') && reference.issuer().is_none() => {
+            let advice =
+                "add it, and quote the value in an env file; or resolve the whole secret outside the environment";
+            Err(missing_key_error().with_advice(advice))
+        }
+        Kind::Placeholder => {
+            let error = Error::new(Code::InvalidUri).because("the value has a placeholder");
+            Err(error.with_advice("fill it with `baokit run`, or list the key in literal"))
+        }
+        kind @ Kind::Mistake(_) => match find_broken(value) {
+            Some(broken) => {
+                let error = Error::new(Code::InvalidUri).because(broken.describe());
+                Err(error.with_advice("if it is meant as text, list the key in literal"))
+            }
+            None => Ok(kind),
+        },
+        kind => Ok(kind),
+    }
+}
+
+/// Returns `true` if a variable can't be ordinary text: it is one word that starts with one of baokit's schemes, has a
+/// placeholder, or is a broken reference.
+#[doc(hidden)]
+#[must_use]
+pub fn is_evident(value: &str) -> bool {
+    match classify(value) {
+        Kind::Reference(reference) => is_one_word(value) && split_scheme(reference.uri.trim_start()).is_some(),
+        Kind::Placeholder => is_one_word(value),
+        Kind::Mistake(_) => find_broken(value).is_some(),
+        Kind::Text => false,
+    }
+}
+
+/// Returns the error for a variable whose reference lacks a key, without advice. Many loaders of env files take an
+/// unquoted `#` for the start of a comment.
+#[doc(hidden)]
+#[must_use]
+pub fn missing_key_error() -> Error {
+    Error::new(Code::InvalidUri).because("the reference has no #key, so the variable would hold the whole secret")
+}
+
+/// Checks the URI of an optional secret that is missing.
+///
+/// # Errors
+/// [`Code::InvalidUri`] if it has the remains of a variable or a filter, so that the default would hide a mistake.
+#[doc(hidden)]
+pub fn reject_unexpanded(uri: &str) -> Result<()> {
+    let (reason, advice) = if uri.contains(['$', '{']) {
+        (
+            "it is missing, and its variable wasn't expanded",
+            "expand it, or if it is a part of the name, write %24 and %7B",
+        )
+    } else if uri.contains('|') {
+        (
+            "it is missing, and only `baokit run` applies filters",
+            "remove the filter, or if it is a part of the name, write %7C",
+        )
+    } else {
+        return Ok(());
+    };
+    Err(Error::new(Code::InvalidUri).because(reason).with_advice(advice))
+}
