@@ -37,24 +37,24 @@ static_resources:
                             # Retry only requests that never reached a node.
                             retry_policy: { retry_on: connect-failure, num_retries: 2 }
   clusters:
-    # Routes to the nodes that respond quickly, which soon excludes a frozen one. If none does, routes to the slow ones.
+    # Routes to the leader, whose reads are fresh. Without a leader, routes to the unsealed nodes, which still serve reads.
     - name: openbao
       lb_policy: CLUSTER_PROVIDED
       cluster_type:
         name: envoy.clusters.aggregate
         typed_config:
           "@type": type.googleapis.com/envoy.extensions.clusters.aggregate.v3.ClusterConfig
-          clusters: [openbao-quick, openbao-slow]
-    - name: openbao-quick
+          clusters: [openbao-leader, openbao-unsealed]
+    - name: openbao-leader
       type: STRICT_DNS
       dns_lookup_family: V4_PREFERRED
       connect_timeout: 2s
       common_lb_config: &no-panic
         # Disable panic mode, which would route to sealed nodes when more than half of the nodes are down.
         healthy_panic_threshold: { value: 0 }
-      # Route to every unsealed node: standbys forward requests that need the leader.
+      # Only the leader returns 200. With `?standbyok=true`, Envoy routes to every unsealed node in turn.
       health_checks:
-        - http_health_check: { path: "/v1/sys/health?standbyok=true" }
+        - http_health_check: { path: "/v1/sys/health" }
           interval: 0.5s
           no_traffic_interval: 0.5s
           timeout: 1s
@@ -71,14 +71,14 @@ static_resources:
             validation_context: { trusted_ca: { filename: /etc/envoy/openbao-ca.crt } } # change
       load_assignment: &nodes
         cluster_name: openbao
-        # In percent. One quick node is enough to take all requests.
+        # In percent. One healthy node of up to ten is enough to take all requests.
         policy: { overprovisioning_factor: 1000 }
         endpoints:
           - lb_endpoints:
               - endpoint: { address: { socket_address: { address: openbao-1.internal, port_value: 8200 } } } # change
               - endpoint: { address: { socket_address: { address: openbao-2.internal, port_value: 8200 } } } # change
               - endpoint: { address: { socket_address: { address: openbao-3.internal, port_value: 8200 } } } # change
-    - name: openbao-slow
+    - name: openbao-unsealed
       type: STRICT_DNS
       dns_lookup_family: V4_PREFERRED
       connect_timeout: 2s
@@ -87,6 +87,7 @@ static_resources:
         - http_health_check: { path: "/v1/sys/health?standbyok=true" }
           interval: 0.5s
           no_traffic_interval: 0.5s
+          # More patient than the leader's check, so that slow nodes still get requests.
           timeout: 5s
           unhealthy_threshold: 2
           healthy_threshold: 1

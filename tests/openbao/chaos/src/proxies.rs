@@ -1,8 +1,8 @@
 //! Checks read-after-write consistency through Traefik, HAProxy and Envoy, configured from examples/deploy, while one
 //! node is sealed, another is dead, or both. Before that, several processes share secrets through each of them.
 //!
-//! Only addresses, ports and paths are replaced in those files, and only on lines that end in `# change`. HAProxy and
-//! Traefik prefer the leader, so each runs a second time with the one edit that selects round robin.
+//! Only addresses, ports and paths are replaced in those files, and only on lines that end in `# change`. All three
+//! prefer the leader, so each runs a second time with the one edit that selects round robin.
 
 mod plain_reads;
 
@@ -178,7 +178,8 @@ fn start(cluster: &Cluster) -> Result<Vec<Proxy>> {
         Setup::new(cluster, "HAProxy", Routing::RoundRobin, base + 2)?.start_haproxy()?,
         Setup::new(cluster, "Traefik", Routing::LeaderFirst, base + 3)?.start_traefik()?,
         Setup::new(cluster, "Traefik", Routing::RoundRobin, base + 4)?.start_traefik()?,
-        Setup::new(cluster, "Envoy", Routing::RoundRobin, base + 5)?.start_envoy()?,
+        Setup::new(cluster, "Envoy", Routing::LeaderFirst, base + 5)?.start_envoy()?,
+        Setup::new(cluster, "Envoy", Routing::RoundRobin, base + 6)?.start_envoy()?,
     ])
 }
 
@@ -246,6 +247,7 @@ impl<'a> Setup<'a> {
             ("/etc/envoy/tls.key", &self.key),
         ];
         let config = render_config("envoy.yaml", self.cluster, &own)?;
+        let config = self.select_routing(config, r#""/v1/sys/health""#, r#""/v1/sys/health?standbyok=true""#)?;
         self.spawn("ENVOY", &["-c".into(), self.write("envoy.yaml", &config)?.into(), "--disable-hot-restart".into()])
     }
 
