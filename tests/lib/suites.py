@@ -177,7 +177,7 @@ NIGHTLY = {
     "keycloak": Suite(part_api.keycloak, "servers", "OpenBao HAProxy Maven curl", API + "tests/service/identity"),
     "hydra": Suite(part_api.hydra, "servers", "Go curl", API + "tests/service/identity"),
     "opa": Suite(part_service.opa, "servers", "OpenBao Go curl", API + "tests/service/pdp"),
-    "proxies": Suite(part_deploy.proxies, "servers", "OpenBao HAProxy Go", CLUSTER + "tests/deployment/proxies"),
+    "proxies": Suite(part_deploy.proxies, "servers", "OpenBao HAProxy Go openssl", CLUSTER + "tests/deployment/proxies"),
     "alerts": Suite(part_alerts.alerts, "system", "Linux x86-64 OpenBao conda", API + "examples/deploy tests/deployment/alerts"),
     "system": Suite(
         part_system.system, "system", "Linux OpenBao HAProxy Node conda",

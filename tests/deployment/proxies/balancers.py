@@ -38,6 +38,19 @@ class Balancer(NamedTuple):
     log: Path
 
 
+class ExistingTraefik(NamedTuple):
+    """A Traefik that already runs, and to which an operator adds the shipped dynamic files."""
+
+    websecure: dict[str, object]
+    """The settings of the entry point that those files name."""
+    web: int | None = None
+    """The port of a second entry point, for plain HTTP."""
+    dynamic: dict[str, object] | None = None
+    """The operator's own dynamic configuration."""
+    adds_router_tls: bool = False
+    """Whether the operator adds `tls: {}` to the shipped routers."""
+
+
 class Cluster:
     """Three Raft nodes with TLS, which ha-cluster runs in `folder`."""
 
@@ -50,6 +63,12 @@ class Cluster:
         self.balancer_port: int = state["balancer_port"]
         self._token: str = json.loads((folder / "keys.json").read_text())["root_token"]
         self._tls = ssl.create_default_context(cafile=self.ca)
+        # Self-signed, so it is its own CA.
+        self.client_certificate, key = folder.parent / "client.crt", folder.parent / "client.key"
+        create = ["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=client"]
+        output([*create, "-out", self.client_certificate, "-keyout", key])
+        self._mutual_tls = ssl.create_default_context(cafile=self.ca)
+        self._mutual_tls.load_cert_chain(self.client_certificate, key)
 
     def leader(self) -> int:
         """Returns the leader's port."""
@@ -70,16 +89,24 @@ class Cluster:
     def as_root(self, path: str, body: object = None) -> str:
         return request(f"https://localhost:{self.leader()}/v1/{path}", body, token=self._token, ca=self.ca)
 
-    def connect(self, port: int, *, tls: bool = True) -> HTTPConnection:
+    def call(self, port: int, path: str, body: bytes | None = None) -> tuple[int, bytes]:
+        """Sends one request as root, a POST if it has a body. Returns the response's status and body."""
+        with closing(self.connect(port)) as client:
+            client.request("GET" if body is None else "POST", f"/v1/{path}", body, {"X-Vault-Token": self._token})
+            response = client.getresponse()
+            return response.status, response.read()
+
+    def connect(self, port: int, *, tls: bool = True, certificate: bool = False) -> HTTPConnection:
         """Returns a client that keeps its connection open, and never retries."""
         if tls:
-            return HTTPSConnection("localhost", port, timeout=REQUEST_TIMEOUT, context=self._tls)
+            context = self._mutual_tls if certificate else self._tls
+            return HTTPSConnection("localhost", port, timeout=REQUEST_TIMEOUT, context=context)
         return HTTPConnection("localhost", port, timeout=REQUEST_TIMEOUT)
 
-    def send(self, client: HTTPConnection, path: str) -> int | None:
+    def send(self, client: HTTPConnection, path: str, headers: dict[str, str] | None = None) -> int | None:
         """Returns the status of a GET request, or `None` if the connection failed. The next request then reconnects."""
         try:
-            client.request("GET", path, headers={"X-Vault-Token": self._token})
+            client.request("GET", path, headers={"X-Vault-Token": self._token} | (headers or {}))
             response = client.getresponse()
             response.read()
             return response.status
@@ -87,10 +114,12 @@ class Cluster:
             client.close()
             return None
 
-    def get(self, port: int, path: str, *, tls: bool = True) -> int | None:
+    def get(
+        self, port: int, path: str, *, tls: bool = True, certificate: bool = False, headers: dict[str, str] | None = None
+    ) -> int | None:
         """Like `send`, on a new connection."""
-        with closing(self.connect(port, tls=tls)) as client:
-            return self.send(client, path)
+        with closing(self.connect(port, tls=tls, certificate=certificate)) as client:
+            return self.send(client, path, headers)
 
     @contextmanager
     def links(self, shape: Callable[[], shaping.Shape]) -> Iterator[list[int]]:
@@ -149,23 +178,28 @@ def envoy(cluster: Cluster, nodes: list[int]) -> Iterator[Balancer]:
 
 
 @contextmanager
-def traefik(cluster: Cluster, nodes: list[int], *, api: int | None = None, plain: int | None = None) -> Iterator[Balancer]:
-    """Runs Traefik, also in front of the Secrets API on the port `api`.
-
-    With `plain`, it stands for an existing Traefik that leaves TLS to each router, and also serves HTTP on that port.
-    """
+def traefik(
+    cluster: Cluster, nodes: list[int], *, api: int | None = None, existing: ExistingTraefik | None = None
+) -> Iterator[Balancer]:
+    """Runs Traefik, also in front of the Secrets API on the port `api`. `existing` replaces the shipped entry point."""
     port = free_port()
     with tempfile.TemporaryDirectory() as name:
         dynamic = Path(name, "dynamic")
         dynamic.mkdir()
         own = {":443": f"127.0.0.1:{port}", "/etc/traefik/dynamic": str(dynamic), "secrets-api:8000": f"127.0.0.1:{api}"}
-        (dynamic / "openbao.yaml").write_text(_render("traefik-openbao.yaml", cluster, nodes, own))
-        if api:
-            (dynamic / "secrets-api.yaml").write_text(_render("traefik-secrets-api.yaml", cluster, nodes, own))
+        for file in ["traefik-openbao.yaml", "traefik-secrets-api.yaml"] if api else ["traefik-openbao.yaml"]:
+            routes = _render(file, cluster, nodes, own)
+            if existing and existing.adds_router_tls:
+                routes = re.sub(r"^( +)entryPoints:", r"\1tls: {}\n\g<0>", routes, flags=re.MULTILINE)
+            (dynamic / file).write_text(routes)
         config = _render("traefik.yaml", cluster, nodes, own)
-        if plain:
-            entry_points = {"web": {"address": f"127.0.0.1:{plain}"}, "websecure": {"address": f"127.0.0.1:{port}"}}
+        if existing:
+            entry_points = {"websecure": {"address": f"127.0.0.1:{port}", **existing.websecure}}
+            if existing.web:
+                entry_points["web"] = {"address": f"127.0.0.1:{existing.web}"}
             config = f"entryPoints: {json.dumps(entry_points)}\n{config[config.index('providers:') :]}"
+            if existing.dynamic:
+                (dynamic / "existing.yaml").write_text(json.dumps(existing.dynamic, indent=1))
         static = Path(name, "traefik.yaml")
         static.write_text(config)
         with server([cluster.programs.traefik, f"--configFile={static}"]) as started:
