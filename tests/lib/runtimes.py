@@ -17,7 +17,7 @@ LIMIT = 600
 FIREFOX = "firefox=157.0"
 # Matches the tests that run in CI, which are named "RUNTIME, TOOL". The others run nightly.
 REPRESENTATIVE = r"^Node \d+, (import|require|undici)|^(Node \d+|Chromium|workerd), esbuild$|^Deno, references"
-REPRESENTATIVE += r"|^(Deno|Bun), changes|^Deno, (unprocessed|a missing)"
+REPRESENTATIVE += r"|^(Deno|Bun), changes|^Deno, (unprocessed|a missing)|^(?!Next).*, visitors' tokens$"
 
 
 def runtimes(part: Part, tarball: Path, environment: dict[str, str], *, every: bool) -> None:

@@ -282,6 +282,9 @@ export class Client {
    * Makes a client that asks a Secrets API instead of OpenBao, for browsers and other programs without a token of the cluster.
    * `token` returns an access token. It is called at the first need, and again when the service rejects the token. Operations
    * that the API doesn't offer fail with `NOT_SUPPORTED`.
+   *
+   * A client acts for one user, so a server creates one for each request. `token` runs outside the caller's async context,
+   * except in Next's edge routes.
    */
   static viaSecretsApi(url: string, token: () => string | Promise<string>, options?: SecretsApiOptions): Client;
   readonly settings: Settings;

@@ -132,6 +132,9 @@ const pages = await serve((incoming, response) => {
   response.end(isPage ? '<script src="main.js" type="module"></script>' : readFileSync(`.${decodeURI(incoming.url)}`));
 });
 
+/** Responds with the request's query. */
+const echo = await serve((incoming, response) => response.end(incoming.url.split("?")[1]));
+
 /** Ports for the tools that serve pages themselves. */
 const ports = await Promise.all(Array.from({ length: 5 }, freePort));
 
@@ -239,6 +242,22 @@ for (const [name, variable, ...flags] of [["Deno", "DENO_CERT", "--allow-env"], 
 for (const name of [NODE, "Deno", "Bun"]) {
   row(name, "changes are sent once", async () => run(...RUNTIMES[name], "sent-once.mjs", await serve(lossyGateway(url, api)), idp.token()));
 }
+/** Requests a page as two visitors, and returns `ok` or what went wrong. */
+async function visitTwice(address) {
+  const results = new Set();
+  for (const visitor of ["alice", "bob"]) results.add(await (await fetch(address, { headers: { visitor, echo } })).text());
+  return [...results].join("\n");
+}
+for (const [name, command] of Object.entries(RUNTIMES)) {
+  row(name, "visitors' tokens", () => run(...command, "visitors-program.mjs", echo));
+}
+// Node has this function since 20.16. The fallback only needs to work in Node 20 and 22.
+row(NODE, "visitors' tokens without getBuiltinModule", () =>
+  run(process.execPath, "--import", "data:text/javascript,delete process.getBuiltinModule", "visitors-program.mjs", echo));
+row("workerd", "visitors' tokens", async () => {
+  const { url, stop } = await serveWorker("visitors-worker.mjs", { hasNodeApis: true });
+  return visitTwice(url).finally(stop);
+});
 row("Deno", "unprocessed HTTP/2 requests", async () => {
   const { ca, key, cert } = await certificates("http2");
   const server = createSecureServer({ key: readFileSync(key), cert: readFileSync(cert) }).on("stream", failingStreams());
@@ -345,12 +364,16 @@ function writeNextRecipe() {
 const paragraphs = async (address) => [...(await fetchText(address)).matchAll(/<p>(.*?)<\/p>/g)].map(([, text]) => text).join();
 
 let next;
-row("Next", "node route", async () => {
+/** Builds and starts the Next app, unless it is running, and returns its URL. */
+async function startNext() {
+  if (next) return next;
   writeNextRecipe();
   await run(process.execPath, "next.mjs", "build");
   next = await startServer("next.mjs", "start", "--hostname", "127.0.0.1");
-  return fetchText(`${next}/node`);
-});
+  return next;
+}
+row("Next", "node route", async () => fetchText(`${await startNext()}/node`));
+row("Next", "visitors' tokens", async () => visitTwice(`${await startNext()}/visitors`));
 row("Next", "edge route", () => fetchText(`${next}/edge`));
 row("Chromium", "Next", () => browse(`${next}/next`));
 row("Next", "server component", async () => {
