@@ -422,7 +422,7 @@ def entry_points() -> Iterator[str]:
             if inspect.isfunction(public):
                 yield name
             # An exception has no arguments to hide, and `Adapter` only inherits from `RawAdapter`.
-            elif not issubclass(public, BaseException) and public is not Adapter:
+            elif inspect.isclass(public) and not issubclass(public, BaseException) and public is not Adapter:
                 for method, member in inspect.getmembers(public, inspect.isroutine):
                     is_public = method[0] != "_" or method in ("__init__", "__call__")
                     if is_public and getattr(member, "__module__", "").startswith("baokit"):

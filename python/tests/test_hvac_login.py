@@ -16,7 +16,7 @@ import responses
 from conftest import Silent, app_role
 
 from baokit import Client
-from baokit.hvac import Adapter
+from baokit.hvac import CLIENT_TOKEN, Adapter
 from baokit.testing import DevServer
 
 
@@ -31,7 +31,7 @@ def policies(client: hvac.Client) -> list[str]:
 
 
 def test_client_logs_in_again_after_its_token_has_expired(bao: Client, baokit_server: DevServer) -> None:
-    client = hvac.Client(adapter=Adapter, client=bao)
+    client = hvac.Client(adapter=Adapter, client=bao, token=CLIENT_TOKEN)
     client.secrets.kv.v2.create_or_update_secret("app", {"a": "1"})
     baokit_server.advance(100 * 24 * 3600)
     assert client.secrets.kv.v2.read_secret_version("app", raise_on_deleted_version=True)["data"]["data"] == {"a": "1"}
@@ -39,36 +39,44 @@ def test_client_logs_in_again_after_its_token_has_expired(bao: Client, baokit_se
     assert sum(it.target == "/v1/auth/approle/login" for it in baokit_server.requests) == 2
 
 
-def test_token_from_code_wins_but_not_one_from_the_environment(bao: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_token_from_code_applies_despite_the_environment(bao: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("VAULT_TOKEN", "left-over")
-    assert "tests" in policies(hvac.Client(adapter=Adapter, client=bao))
+    assert "tests" in policies(hvac.Client(adapter=Adapter, client=bao, token=CLIENT_TOKEN))
     assert policies(hvac.Client(adapter=Adapter, client=bao, token="root")) == ["root"]
-    assert not hvac.Client(adapter=Adapter, client=bao, token="").is_authenticated()
 
 
-@pytest.mark.parametrize("callers_token", [None, "", "token-of-the-baokit-client"])
-def test_caller_without_a_valid_token_is_denied(bao: Client, callers_token: str | None, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("VAULT_TOKEN", "")
+@pytest.mark.parametrize("variable", [None, "", "dummy", "root"])
+@pytest.mark.parametrize("arguments", [{}, {"token": None}, {"token": ""}, {"token": "dummy"}], ids=str)
+def test_caller_without_a_valid_token_is_denied(
+    bao: Client, arguments: dict[str, str | None], variable: str | None, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    if variable is not None:
+        monkeypatch.setenv("VAULT_TOKEN", variable)
     bao.kv2("secret").write("app", {"a": "1"})
     with pytest.raises(hvac.exceptions.Forbidden):
-        hvac.Client(adapter=Adapter, client=bao, token=callers_token or "").read("secret/data/app")
+        hvac.Client(adapter=Adapter, client=bao, **arguments).read("secret/data/app")
 
 
-def test_assigned_token_never_selects_the_login(bao: Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("VAULT_TOKEN", "dummy")
-    client = hvac.Client(adapter=Adapter, client=bao, token="")
-    client.token = "dummy"
-    assert not client.is_authenticated()
+def test_only_the_assigned_placeholder_selects_the_login(bao: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("VAULT_TOKEN", "root")
+    client = hvac.Client(adapter=Adapter, client=bao)
+    client.token = CLIENT_TOKEN
+    assert "tests" in policies(client)
+    client.token = "root"
+    assert policies(client) == ["root"]
+    client.token = None
+    with pytest.raises(hvac.exceptions.Forbidden):
+        client.read("secret/data/app")
 
 
 def test_placeholder_of_another_process_is_denied(bao: Client) -> None:
-    program = "from baokit._hvac_login import CLIENT_TOKEN; print(CLIENT_TOKEN)"
+    program = "from baokit.hvac import CLIENT_TOKEN; print(CLIENT_TOKEN)"
     token = subprocess.check_output([sys.executable, "-c", program], text=True, timeout=60).strip()
     assert token and not hvac.Client(adapter=Adapter, client=bao, token=token).is_authenticated()
 
 
 def test_placeholder_is_not_sent_to_another_server(bao: Client) -> None:
-    client = hvac.Client(adapter=Adapter, client=bao)
+    client = hvac.Client(adapter=Adapter, client=bao, token=CLIENT_TOKEN)
     with DevServer() as other:
         client.url = other.url
         assert not client.is_authenticated() and other.requests
@@ -76,14 +84,14 @@ def test_placeholder_is_not_sent_to_another_server(bao: Client) -> None:
 
 
 def test_placeholder_is_rejected_as_an_argument(bao: Client) -> None:
-    client = hvac.Client(adapter=Adapter, client=bao)
+    client = hvac.Client(adapter=Adapter, client=bao, token=CLIENT_TOKEN)
     for call in (client.auth.token.lookup, client.read):
         with pytest.raises(hvac.exceptions.InvalidRequest, match="is a placeholder"):
             call(client.token)
 
 
 def test_token_from_hvacs_login_wins_and_logout_leaves_none(bao: Client, baokit_server: DevServer) -> None:
-    client, role = hvac.Client(adapter=Adapter, client=bao), app_role(baokit_server.url)
+    client, role = hvac.Client(adapter=Adapter, client=bao, token=CLIENT_TOKEN), app_role(baokit_server.url)
     accessor = client.auth.approle.login(role["role_id"], role["secret_id"])["auth"]["accessor"]
     assert client.auth.token.lookup_self()["data"]["accessor"] == accessor
     client.logout()
@@ -93,7 +101,7 @@ def test_token_from_hvacs_login_wins_and_logout_leaves_none(bao: Client, baokit_
 
 def test_hvacs_login_does_not_need_the_clients(baokit_server: DevServer) -> None:
     role = app_role(baokit_server.url)
-    client = hvac.Client(adapter=Adapter, client=Client(**role | {"secret_id": "wrong"}))
+    client = hvac.Client(adapter=Adapter, client=Client(**role | {"secret_id": "wrong"}), token=CLIENT_TOKEN)
     assert not client.is_authenticated()
     client.auth.approle.login(role["role_id"], role["secret_id"])
     assert client.is_authenticated()
@@ -101,12 +109,12 @@ def test_hvacs_login_does_not_need_the_clients(baokit_server: DevServer) -> None
 
 def test_hvac_cannot_revoke_the_clients_token(bao: Client) -> None:
     with pytest.raises(hvac.exceptions.InvalidRequest, match="revoke_on_close"):
-        hvac.Client(adapter=Adapter, client=bao).logout(revoke_token=True)
+        hvac.Client(adapter=Adapter, client=bao, token=CLIENT_TOKEN).logout(revoke_token=True)
 
 
 def test_clients_timeout_applies(silent: Silent) -> None:
     with pytest.raises(requests.Timeout, match=r"within (\d+ ms|1 s)"):
-        policies(hvac.Client(adapter=Adapter, client=Client(url=silent.url, token="t", timeout=1)))
+        policies(hvac.Client(adapter=Adapter, client=Client(url=silent.url, token="t", timeout=1), token=CLIENT_TOKEN))
 
 
 def test_token_stays_with_the_clients_nodes(baokit_server: DevServer) -> None:
@@ -114,7 +122,7 @@ def test_token_stays_with_the_clients_nodes(baokit_server: DevServer) -> None:
     with Client(url=baokit_server.url, token="root") as bao, DevServer() as other:
         with pytest.raises(ValueError, match="url can't apply"):
             hvac.Client(url=other.url, adapter=Adapter, client=bao)
-        client = hvac.Client(adapter=Adapter, client=bao)
+        client = hvac.Client(adapter=Adapter, client=bao, token=CLIENT_TOKEN)
         assert client.is_authenticated()
         client.url = other.url
         assert not client.is_authenticated() and other.requests
@@ -127,7 +135,7 @@ def test_connection_settings_conflict_with_a_client(bao: Client) -> None:
 
 def test_tracing_wrapper_is_not_a_mock(bao: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(requests.adapters.HTTPAdapter, "send", lambda *_, **__: pytest.fail("baokit was bypassed"))
-    assert "tests" in policies(hvac.Client(adapter=Adapter, client=bao))
+    assert "tests" in policies(hvac.Client(adapter=Adapter, client=bao, token=CLIENT_TOKEN))
 
 
 def test_mocked_write_does_not_reach_the_server(baokit_server: DevServer) -> None:

@@ -134,7 +134,7 @@ def test_certificate_must_be_that_of_the_baokit_client(baokit_server: DevServer,
     files = {"OPENBAO_CLIENT_CERT": str(certificate), "OPENBAO_CLIENT_KEY": str(key)} if source == "files" else {}
     text = {"client_certificate_pem": certificate.read_text(), "client_key_pem": key.read_text()} if source == "text" else {}
     with baokit.Client.from_env(baokit_server.env | files, **text) as bao:
-        client = hvac.Client(adapter=baokit.hvac.Adapter, client=bao)
+        client = hvac.Client(adapter=baokit.hvac.Adapter, client=bao, token=baokit.hvac.CLIENT_TOKEN)
         with pytest.raises(requests.exceptions.SSLError, match="isn't that of the baokit client"):
             client.auth.cert.login(cert_pem=str(ca), key_pem=str(ca.with_suffix(".key")))
         with pytest.raises(requests.exceptions.SSLError, match="isn't that of the baokit client"):

@@ -17,9 +17,9 @@ if TYPE_CHECKING:
 
     from ._hvac_tls import Cert, Verify
 
-# Stands for the client's token, which hvac never sees. Without any token, `is_authenticated()` would send no request.
 # It is random and never sent, because an application may pass on a token that its own caller has chosen.
 CLIENT_TOKEN = f"baokit-placeholder-{secrets.token_hex(16)}"
+"""As hvac's `token`, selects the login of the adapter's `client`. hvac never sees that client's real token."""
 # What hvac passes if the application has set no certificate.
 DEFAULT_CERTS = (None, (VAULT_CLIENT_CERT, VAULT_CLIENT_KEY))
 # What hvac passes if the application has set no timeout.
@@ -38,7 +38,8 @@ def settings_for(client: Client, url: str, token: str | None, *, cert: Cert, ver
     }
     if conflicts := [name for name in is_default if not is_default[name]]:
         raise ValueError(f"{' and '.join(conflicts)} can't apply with client, which has its own: configure the client instead")
-    return ",".join(_nodes(client)), CLIENT_TOKEN if token is None or token == get_token_from_env() else token
+    # hvac replaces `token=None` with VAULT_TOKEN or ~/.vault-token, which would give a caller the service's permissions.
+    return ",".join(_nodes(client)), "" if token is None or token == get_token_from_env() else token
 
 
 def without_placeholder(request: PreparedRequest) -> PreparedRequest:

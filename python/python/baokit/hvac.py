@@ -8,7 +8,7 @@
 hvac still builds the requests and parses the responses, so results and exceptions are unchanged. Only the transport is
 replaced, by `Client.send`.
 
-To log in and renew with baokit, pass `client=baokit.Client.from_env()` instead of a URL and a token.
+To log in and renew with baokit, pass `client=baokit.Client.from_env()` instead of a URL, and `token=CLIENT_TOKEN`.
 
 For libraries that create their own `hvac.Client`, call `install()` first.
 
@@ -40,7 +40,7 @@ from ._frames import clears_frames
 from ._hvac_login import CLIENT_TOKEN, DEFAULT_CERTS, DEFAULT_TIMEOUT, has_nodes, settings_for, without_placeholder
 from ._hvac_tls import Cert, Tls, Verify, check_certificate, check_mounted, is_path
 
-__all__ = ["Adapter", "RawAdapter", "install"]
+__all__ = ["CLIENT_TOKEN", "Adapter", "RawAdapter", "install"]
 
 # Headers that aren't forwarded, because baokit's transport sets them itself.
 _CONNECTION_HEADERS = {"accept-encoding", "connection", "content-length", "host", "transfer-encoding"}
@@ -54,9 +54,8 @@ class RawAdapter(hvac.adapters.RawAdapter):  # type: ignore[misc]
 
     `on_client` is called with each baokit `Client` that the adapter creates, before its first request.
 
-    With `client`, requests use that client's nodes, connections and login. A token that hvac gets in code, or from one of
-    its own logins, replaces that login. `token=None` doesn't, so pass a caller's token as `token=callers_token or ""`.
-    Nor does a `token=` that equals `VAULT_TOKEN` or `~/.vault-token`. If either may be set, assign `token` afterwards.
+    With `client`, requests use that client's nodes and connections, and its login if hvac's token is `CLIENT_TOKEN`.
+    hvac then has no token unless you pass or assign one. A `token=` that equals `VAULT_TOKEN` or `~/.vault-token` is ignored.
     """
 
     # The defaults for an adapter that was pickled without them.
