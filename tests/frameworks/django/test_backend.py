@@ -15,7 +15,7 @@ from unittest import mock
 
 import django
 import pytest
-from database_roles import create_role
+from database_roles import SWITCHING_ROLE, create_role
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management import call_command
@@ -371,10 +371,14 @@ def test_failed_create_leaves_the_role_unchanged(default: DatabaseWrapper) -> No
         assert query(default) == user
 
 
-@pytest.mark.usefixtures("owners")
-def test_create_in_several_transactions_warns(default: DatabaseWrapper, caplog: pytest.LogCaptureFixture) -> None:
-    execute(default, "DO $$ BEGIN CREATE TABLE a (); COMMIT; DROP TABLE a; END $$")
-    assert "call connection.prepare_database() first" in caplog.text
+def test_create_in_several_transactions_fails(default: DatabaseWrapper, owners: Callable[[], set[str]]) -> None:
+    sql = "DO $$ BEGIN CREATE TABLE a (); COMMIT; CREATE TABLE b (); END $$"
+    with pytest.raises(ImproperlyConfigured, match=r"call connection\.prepare_database\(\) first"):
+        execute(default, sql)
+    assert owners() == set()
+    default.prepare_database()
+    execute(default, sql)
+    assert owners() == {"app"}
 
 
 def test_other_statements_need_no_owner_role(connect: Connect) -> None:
@@ -394,12 +398,71 @@ def test_create_keeps_the_applications_own_role(connect: Connect) -> None:
     assert query(wrapper) == "app"
 
 
-@pytest.mark.usefixtures("owners")
-def test_create_without_owner_role_warns(connect: Connect, caplog: pytest.LogCaptureFixture) -> None:
+def test_create_without_owner_role_fails_first(connect: Connect, owners: Callable[[], set[str]]) -> None:
+    wrapper = connect()
+    for sql in ("CREATE TABLE a ()", "CREATE TABLE a (); SET ROLE app", "SET ROLE NONE; CREATE TABLE a ()"):
+        with pytest.raises(ImproperlyConfigured, match=r"DATABASES\['default'\] has no OWNER_ROLE"):
+            execute(wrapper, sql)
+    assert owners() == set()
+    assert query(wrapper).startswith("v-")
+
+
+def test_create_without_owner_role_works_if_the_user_keeps_nothing(
+    connect: Connect, owners: Callable[[], set[str]], caplog: pytest.LogCaptureFixture
+) -> None:
     execute(connect(OWNER_ROLE=None), "CREATE TABLE a (); DROP TABLE a")
+    wrapper = connect()
+    for sql in (
+        "CREATE TEMP TABLE a ()",
+        "CREATE OR REPLACE FUNCTION pg_temp.f() RETURNS int LANGUAGE sql AS 'SELECT 1'",
+        "REVOKE CREATE ON SCHEMA new FROM PUBLIC",
+        "ALTER DEFAULT PRIVILEGES FOR ROLE app IN SCHEMA new GRANT SELECT ON TABLES TO postgres",
+        "DISCARD TEMP",
+        "SET LOCAL ROLE app; CREATE TABLE b ()",
+        "SET ROLE app",
+        "CREATE TABLE c ()",
+    ):
+        execute(wrapper, sql)
+    assert owners() == {"app"}
     assert not caplog.text
-    execute(connect(), "CREATE TABLE a (); DROP TABLE a")
-    assert "DATABASES['default'] has no OWNER_ROLE" in caplog.text
+
+
+def test_create_without_owner_role_works_if_sessions_start_as_the_owner(
+    connect: Connect, openbao: OpenBao, owners: Callable[[], set[str]], caplog: pytest.LogCaptureFixture
+) -> None:
+    login = create_role(openbao, "switching", 3600, 3600, 3600)
+    openbao.request("POST", "database/roles/switching", **SWITCHING_ROLE)
+    with Client.from_env(login) as client:
+        execute(connect(CREDENTIAL=login["POOL_URI"], CLIENT=lambda: client), "CREATE TABLE a ()")
+    assert owners() == {"app"}
+    assert "OWNER_ROLE" not in caplog.text
+
+
+@pytest.mark.parametrize("user", ["static", "stored"])
+def test_permanent_user_needs_no_owner_role(
+    connect: Connect,
+    openbao: OpenBao,
+    postgres: Postgres,
+    owners: Callable[[], set[str]],
+    caplog: pytest.LogCaptureFixture,
+    user: str,
+) -> None:
+    postgres.sql(f"CREATE ROLE {user} LOGIN PASSWORD 'initial' IN ROLE app")
+    if user == "static":
+        uri = "openbao+database://database/static-creds/static"
+        openbao.request("POST", "database/static-roles/static", db_name="postgres", username=user, rotation_period=3600)
+    else:
+        uri = "openbao+kv2://logins/app"
+        openbao.request("POST", "sys/mounts/logins", type="kv-v2")
+    with Client(url=openbao.url, token=openbao.root_token, allowed_mounts=["logins", "openbao+database:database"]) as client:
+        if user == "stored":
+            client.write(uri, {"username": user, "password": "initial"})
+        wrapper = connect(CREDENTIAL=uri, CLIENT=lambda: client)
+        execute(wrapper, "CREATE TABLE a ()")
+        wrapper.prepare_database()
+        wrapper.client.settings_to_cmd_args_env(wrapper.settings_dict, [])
+    assert owners() == {user}
+    assert "OWNER_ROLE" not in caplog.text
 
 
 @pytest.mark.parametrize("role", ["app", r"odd \ -c name"])

@@ -6,6 +6,8 @@ import re
 from contextlib import contextmanager, nullcontext
 from typing import TYPE_CHECKING
 
+from .._baokit import _classify
+
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
@@ -26,6 +28,18 @@ _COMMAND = re.compile(
     """,
     re.IGNORECASE | re.VERBOSE,
 )
+# Code that `_COMMAND` matches, but that leaves the session's user with nothing to own.
+_LEAVES_NO_OBJECT = re.compile(
+    r"""
+    (^|;) \s* SET \s+ (LOCAL \s+ | SESSION \s+)? ROLE\b (?! [\s=]* (TO \s+)? (NONE | DEFAULT)\b) .*
+    | \bALTER \s+ DEFAULT \s+ PRIVILEGES \s+ FOR\b
+    | \bCREATE \s* (, | ON\b)                                       # The privilege, in GRANT and REVOKE.
+    | \bCREATE \s+ (GROUP | ROLE | USER (?! \s+ MAPPING\b))\b       # A role has no owner.
+    | \bCREATE \s+ (\w+ \s+){1,4} pg_temp\.                         # This is dropped with the session.
+    """,
+    re.DOTALL | re.IGNORECASE | re.VERBOSE,
+)
+_STATIC_ROLE = re.compile(r"://.+/static-creds/[^/]+$")
 _QUOTED_OR_COMMENT = re.compile(
     r"""
     \bE'(?:[^'\\]|\\.|'')*' | '[^']*' | "[^"]*" | --[^\n]* | /\*.*?\*/
@@ -49,6 +63,16 @@ def creating_code(sql: object, connection: Connection) -> str | None:
 
 def _code(text: str) -> str:
     return _QUOTED_OR_COMMENT.sub(lambda match: f" {_code(match['body'])} " if match["do"] else " ", text)
+
+
+def leaves_object(code: str) -> bool:
+    """Returns `False` if `code` sets its own role first, or creates nothing that would prevent dropping the user."""
+    return bool(_COMMAND.search(_LEAVES_NO_OBJECT.sub(" ", code)))
+
+
+def is_leased(uri: str) -> bool:
+    """Returns `True` if the credential's user is temporary, unlike that of a static role or a KV secret."""
+    return _classify(uri)[0] == "lease" and not _STATIC_ROLE.search(uri)
 
 
 def fits_one_transaction(code: str) -> bool:

@@ -29,12 +29,12 @@ if TYPE_CHECKING:
 # Each failed checkout drains the pool, so the next one gets a new connection.
 _MAX_CHECKOUTS = 10
 _NO_OWNER = (
-    "DATABASES[%r] has no OWNER_ROLE, and PostgreSQL can't drop a user that owns a table: set it to the role that owns your "
-    "tables, or to None if the user is permanent"
+    "DATABASES[%r] has no OWNER_ROLE, so its temporary user would own what it creates, and couldn't be dropped: set it to the "
+    "role that owns your tables"
 )
 _SEVERAL_TRANSACTIONS = (
-    "SQL with several transactions can't switch to the OWNER_ROLE of DATABASES[%r], so the temporary user owns what it creates "
-    "and can't be dropped: call connection.prepare_database() first"
+    "SQL with several transactions can't switch to the OWNER_ROLE of DATABASES[%r], so the temporary user would own what it "
+    "creates, and couldn't be dropped: call connection.prepare_database() first"
 )
 
 
@@ -48,7 +48,9 @@ class DatabaseClient(client.DatabaseClient):
         arguments, env = super().settings_to_cmd_args_env(settings_dict, parameters)
         if role := settings_dict.get("OWNER_ROLE") or settings_dict["OPTIONS"].get("assume_role"):
             env = {**(env or {}), "PGOPTIONS": f"{os.environ.get('PGOPTIONS', '')} {_owner.role_option(role)}"}
-        self.connection.warn_if_owner_is_unknown()
+        # The shell's SQL can't be checked, and most sessions create nothing.
+        if self.connection._lacks_owner:
+            logging.getLogger("baokit").warning(_NO_OWNER, self.connection.alias)
         return arguments, env
 
 
@@ -180,7 +182,7 @@ class DatabaseWrapper(base.DatabaseWrapper):
 
     def prepare_database(self) -> None:
         """Switches this thread to connections of `OWNER_ROLE`, until its next request. `migrate` calls it first."""
-        if not self._knows_owner:
+        if self._lacks_owner:
             raise ImproperlyConfigured(_NO_OWNER % self.alias)
         if self.settings_dict.get("OWNER_ROLE") and not self._is_owner:
             self.validate_no_atomic_block()
@@ -189,10 +191,24 @@ class DatabaseWrapper(base.DatabaseWrapper):
         super().prepare_database()
 
     @property
-    def _knows_owner(self) -> bool:
+    def _lacks_owner(self) -> bool:
+        """Whether a temporary user would own what a new session creates, and the settings don't allow that."""
         if "OWNER_ROLE" in self.settings_dict or self.settings_dict["OPTIONS"].get("assume_role"):
-            return True
-        return self._starts_as_another_role
+            return False
+        return _owner.is_leased(self.settings_dict["CREDENTIAL"]) and not self._starts_as_another_role
+
+    def _reject_temporary_owner(self, code: str, connection: Connection) -> None:
+        """Fails if `code`, which won't run as `OWNER_ROLE`, would leave an object that a temporary user owns."""
+        role = self.settings_dict.get("OWNER_ROLE")
+        is_allowed = role is None and "OWNER_ROLE" in self.settings_dict
+        if is_allowed or not _owner.is_leased(self.settings_dict["CREDENTIAL"]) or not _owner.leaves_object(code):
+            return
+        self.validate_no_broken_transaction()
+        with self.wrap_database_errors:
+            # That covers `assume_role`, the application's own `SET ROLE`, and sessions that start as another role.
+            if self.connector().has_switched_role(connection):
+                return
+        raise ImproperlyConfigured((_SEVERAL_TRANSACTIONS if role else _NO_OWNER) % self.alias)
 
     @cached_property
     def _starts_as_another_role(self) -> bool:
@@ -203,10 +219,6 @@ class DatabaseWrapper(base.DatabaseWrapper):
             connection, _ = self.connector().connect(log_in, time.monotonic() + self._timeout)
             with connection:
                 return self.connector().has_switched_role(connection)
-
-    def warn_if_owner_is_unknown(self) -> None:
-        if not self._knows_owner:
-            logging.getLogger("baokit").warning(_NO_OWNER, self.alias)
 
     @cached_property
     def wrap_database_errors(self) -> DatabaseErrorWrapper:
@@ -247,9 +259,7 @@ def _create_as_owner(execute: Callable[..., object], sql: object, params: object
             wrapper.validate_no_broken_transaction()
             with wrapper.wrap_database_errors, _owner.local_role(connection, role):
                 return execute(sql, params, many, context)
-        if role:
-            logging.getLogger("baokit").warning(_SEVERAL_TRANSACTIONS, wrapper.alias)
-        wrapper.warn_if_owner_is_unknown()
+        wrapper._reject_temporary_owner(code, connection)
     return execute(sql, params, many, context)
 
 
