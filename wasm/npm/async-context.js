@@ -7,7 +7,6 @@
 // `AsyncLocalStorage.snapshot()` at import won't do: if a request imports baokit, the function of every client would
 // see that request, even if each request creates its own client.
 
-import { BaokitError } from "./error.js";
 import { isNode, isWorker } from "./exchange.js";
 import { loadBuiltin } from "./node-transport.js";
 
@@ -78,17 +77,4 @@ export function withoutContext(token) {
     new Promise((resolve, reject) => {
       Promise.resolve(leaveContext(() => resolve(Promise.resolve().then(() => token())))).catch(reject);
     });
-}
-
-const ADVICE =
-  "check the function; it runs outside the caller's async context, so on a server, read the user's session first, " +
-  "and create a client for each request";
-
-/** Replaces the general advice of an error if the token function has failed. @param {unknown} error */
-export function explainMissingContext(error) {
-  if (!leaveContext || !(error instanceof BaokitError)) return;
-  if (error.code !== "LOCAL_IO" || error.subject !== "the function that returns the token") return;
-  error.message = error.message.replace(error.advice, ADVICE);
-  error.stack &&= error.stack.replace(error.advice, ADVICE);
-  error.advice = ADVICE;
 }

@@ -1,7 +1,7 @@
 // What users import: the operations with the names and the manners of JavaScript. Types of arguments
 // are checked here, since those mistakes are the language's; every rule of baokit is in the module.
 
-import { explainMissingContext, withoutContext } from "./async-context.js";
+import { withoutContext } from "./async-context.js";
 import { borrow, call, invoke, operate, release } from "./boundary.js";
 import { ClientOwner } from "./client-owner.js";
 import { lookup, ownEnvironment, variableNames } from "./environment.js";
@@ -61,7 +61,7 @@ export class Client {
     const isForUser = token && settings.secretsApi !== undefined;
     const supplier = fromFunction({ token: isForUser ? withoutContext(token) : token, login, jwt, awsCredentials }) ?? fromAwsVariables(followAwsVariables(env));
     const create = (sender, supplier) => new RawClient(provider, texts(others), urls, allowedMounts, env && lookup(env), sender, supplier, key);
-    this.#owner = call(() => new ClientOwner(sender, joinable(supplier), create, isForUser ? explainMissingContext : undefined));
+    this.#owner = call(() => new ClientOwner(sender, joinable(supplier), create));
   }
 
   static viaSecretsApi(url, token, options = {}) {

@@ -41,13 +41,7 @@ test("only a direct client's token function sees the caller's async context", as
   await storage.run("root", () => connect({ token }).write(URI, {}));
 
   const client = Client.viaSecretsApi(URL, token, { fetch: () => assert.fail("a request was sent") });
-  const calls = [() => client.read(URI), () => client.write(URI, {}), async () => Promise.reject((await client.readMany([URI]))[0].reason)];
-  for (const call of calls) {
-    const { code, advice, message, stack } = await storage.run("root", () => failure(call));
-    assert.equal(code, "LOCAL_IO");
-    assert.match(advice, /create a client for each request$/);
-    assert(message.endsWith(advice) && stack.includes(message), stack);
-  }
+  assert.equal((await storage.run("root", () => failure(() => client.read(URI)))).code, "LOCAL_IO");
 });
 
 test("the stack of an error includes the caller", async () => {

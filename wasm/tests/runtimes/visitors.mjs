@@ -29,7 +29,7 @@ export async function visit({ Client }, currentVisitor, echo) {
     return currentVisitor();
   };
   const visitor = await currentVisitor();
-  const refused = /^LOCAL_IO: .*create a client for each request$/;
+  const refused = /^LOCAL_IO: /;
   const accepted = new RegExp(`^${visitor}$`);
 
   shared ??= connect(currentVisitor);
