@@ -105,7 +105,7 @@ def test_resolver_case(
 
 @pytest.mark.parametrize("uri", ['"openbao+kv2://secret/app#token"', "vault+kv2://secret/app#token", "secret/app#token"])
 def test_broken_binding_fails_before_any_request(uri: str, baokit_server: DevServer) -> None:
-    with Client.from_env(baokit_server.env) as client, pytest.raises(SettingsError, match="INVALID_URI.*broken"):
+    with Client.from_env(baokit_server.env) as client, pytest.raises(SettingsError, match=r"INVALID_URI.*broken"):
         from_pydantic(client, uri, True)
     assert not baokit_server.requests
 

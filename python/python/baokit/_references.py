@@ -68,7 +68,8 @@ def resolve_references(
 
 def _as_variable(result: _Result) -> _Result:
     if isinstance(result, Secret) and not _fits_environment(_text(result)):
-        return new_error("INVALID_VALUE", "the value has a character that a variable can't hold, such as NUL", "store it as base64")
+        reason = "the value has a character that a variable can't hold, such as NUL"
+        return new_error("INVALID_VALUE", reason, "store it as base64")
     return result
 
 
