@@ -32,10 +32,20 @@ final class ImportListener implements ApplicationListener<SpringApplicationEvent
     if (event instanceof ApplicationEnvironmentPreparedEvent prepared) {
       application = event.getSpringApplication();
       warnings.collect(() -> prepare(prepared));
-    } else if (importer == null || event.getSpringApplication() != application) {
-      // A child application's events also reach its parent's listeners.
       return;
-    } else if (event instanceof ApplicationContextInitializedEvent initialized) {
+    }
+    // A child application's events also reach its parent's listeners.
+    if (event.getSpringApplication() != application) {
+      return;
+    }
+    // A child without imports still sees its parent's.
+    if (event instanceof ApplicationContextInitializedEvent initialized) {
+      ImportedExpressionFilter.register(initialized.getApplicationContext());
+    }
+    if (importer == null) {
+      return;
+    }
+    if (event instanceof ApplicationContextInitializedEvent initialized) {
       warnings.flush();
       BindFailureHandler.register(initialized.getApplicationContext());
     } else if (event instanceof ApplicationStartedEvent started) {
