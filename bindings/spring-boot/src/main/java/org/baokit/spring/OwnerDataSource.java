@@ -5,6 +5,7 @@ import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.SQLException;
 import java.sql.Statement;
+import java.util.regex.Pattern;
 import javax.sql.DataSource;
 import org.baokit.BaokitException;
 import org.baokit.KeptDataSource;
@@ -76,6 +77,11 @@ final class OwnerDataSource extends DelegatingDataSource {
 
   /** The pool whose credential and settings a tool uses, and the URL that it connects to. */
   record Target(KeptDataSource pool, String url) {
+    private static final Pattern LEASED =
+        Pattern.compile("(?i:\\+(database|lease))://(?!.+/static-creds/[^/]+$)");
+    private static final Pattern LOGIN_IN_URL =
+        Pattern.compile("[?&;]user=", Pattern.CASE_INSENSITIVE);
+
     /** Returns null if the tool doesn't log in with a kept credential. */
     static Target find(DataSource chosen, BeanFactory beans) {
       // Boot creates this for a property such as spring.flyway.url, if the tool has no user.
@@ -83,8 +89,32 @@ final class OwnerDataSource extends DelegatingDataSource {
         KeptDataSource pool = unwrap(beans.getBeanProvider(DataSource.class).getIfUnique());
         return pool == null ? null : new Target(pool, plain.getUrl());
       }
-      KeptDataSource pool = unwrap(chosen);
+      return of(chosen);
+    }
+
+    /** Returns null unless {@code source} is a pool with a kept credential, or wraps one. */
+    static Target of(DataSource source) {
+      KeptDataSource pool = unwrap(source);
       return pool == null ? null : new Target(pool, pool.getJdbcUrl());
+    }
+
+    /** Returns true if the URL names a user, which overrides the credential. */
+    boolean hasLoginInUrl() {
+      return url != null && LOGIN_IN_URL.matcher(url).find();
+    }
+
+    /** Returns false for a static role or a KVv2 secret, whose user is permanent. */
+    boolean isLeased() {
+      // A handle shows its URI only in its description, and a second pool has no property for it.
+      return LEASED.matcher(pool.credential().toString()).find();
+    }
+
+    boolean isPostgres() {
+      try (Connection connection = pool.getConnection()) {
+        return "PostgreSQL".equals(connection.getMetaData().getDatabaseProductName());
+      } catch (SQLException error) {
+        throw new CannotGetJdbcConnectionException("could not identify the pool's database", error);
+      }
     }
 
     /** Returns true if the pool's sessions start as another role, which owns what they create. */

@@ -27,7 +27,7 @@ class OwnershipTest extends ApplicationFixture {
   private static final String WARNING = "USER_OWNS_OBJECTS";
   private static final String GENERATE = "spring.jpa.generate-ddl=true\n";
   private static final String WITH_LOB = "entity=" + Scan.class.getName() + "\n";
-  private static final String WITHOUT_LOB = "entity=" + Photo.class.getName() + "\n";
+  static final String WITHOUT_LOB = "entity=" + Photo.class.getName() + "\n";
 
   @Entity(name = "scan")
   static class Scan {
@@ -87,12 +87,6 @@ class OwnershipTest extends ApplicationFixture {
     String flyway = "spring.flyway.enabled=true\nspring.flyway.locations=classpath:migrations";
     var context = start(ROOT + Servers.switchingPool("flyboot") + flyway, Full.class);
     survivesTwoReplacements(context, "flyboot", OwnershipTest::readMigrated);
-  }
-
-  @Test
-  void generateDdlWarns() throws Exception {
-    start(ROOT + Servers.pool("ddlnaive") + GENERATE + WITHOUT_LOB, Jpa.class);
-    awaitWarning();
   }
 
   @Test

@@ -105,6 +105,22 @@ final class Servers {
     return properties;
   }
 
+  /** Like {@link #pool}, with a static role whose user has the same name. */
+  static String staticPool(String role) throws Exception {
+    if (SQL.queryForList("SELECT 1 FROM pg_roles WHERE rolname = ?", role).isEmpty()) {
+      SQL.execute("CREATE ROLE " + role + " LOGIN IN ROLE app");
+      request(
+          "POST",
+          "database/static-roles/" + role,
+          Map.of("db_name", "postgres", "username", role, "rotation_period", "24h"));
+    }
+    return """
+    spring.datasource.url=%s
+    baokit.datasource.credential=openbao+database://database/static-creds/%s
+    """
+        .formatted(DATABASE, role);
+  }
+
   static List<String> users(String role) {
     // OpenBao shortens the role's name in the user's.
     String name = role.substring(0, Math.min(8, role.length()));

@@ -1,0 +1,4 @@
+--liquibase formatted sql
+
+--changeset tests:portable
+CREATE TABLE IF NOT EXISTS portable (id int);

@@ -1,0 +1,1 @@
+INSERT INTO photo (id) VALUES (1);
