@@ -238,15 +238,33 @@ impl Location {
     }
 
     /// Names the practice cluster if a command that also accepts `--url` is about to use it.
-    fn announce_unless_remote(&self, urls: &[String]) {
-        let Some(cluster) = self.folder().and_then(Cluster::open).ok().filter(|_| urls.is_empty()) else { return };
+    ///
+    /// Reports an error and returns the exit status if the environment points to another cluster, and neither `--name`
+    /// nor `--dir` chose this one. Otherwise a forgotten `--url` would replace a backup with the practice cluster's.
+    fn check_target(&self, urls: &[String]) -> Result<(), ExitCode> {
+        let Some(cluster) = self.folder().and_then(Cluster::open).ok().filter(|_| urls.is_empty()) else {
+            return Ok(());
+        };
+        let other = cli::address::variable_for_other_cluster(&cluster);
+        let is_chosen = self.name.is_some() || self.dir.is_some();
+        if let Some(variable) = other
+            && !is_chosen
+        {
+            let error = Error::new(
+                format!("{variable} points to another cluster, but without --url this command uses the practice one"),
+                format!("pass --url \"${variable}\", or --name {DEFAULT} for the practice cluster"),
+            );
+            eprint_line(&format!("ha-cluster: {error}"));
+            return Err(ExitCode::from(2));
+        }
         eprint_line(&format!("using the practice cluster {} in {}", cluster.name(), cluster.path().display()));
-        if let Some(variable) = cli::address::variable_for_other_cluster(&cluster) {
+        if let Some(variable) = other {
             eprint_line(&format!(
                 "warning: {variable} points to another cluster, and ha-cluster ignores it. To use that one, pass \
                  --url \"${variable}\""
             ));
         }
+        Ok(())
     }
 
     /// Returns the cluster's name, or `None` with `--dir`, which doesn't imply a name.

@@ -7,7 +7,8 @@ mod support;
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, Permissions};
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{PermissionsExt, symlink};
+use std::process::Command;
 use std::time::{Duration, SystemTime};
 
 use baokit::Client;
@@ -155,7 +156,7 @@ async fn post(client: &Client, path: &str, body: Value) -> Value {
     response.unwrap_or_else(|error| panic!("{path}: {error}")).expose().clone()
 }
 
-/// Checks that commands name the practice cluster, and warn if the environment points to another.
+/// Checks that commands name the practice cluster in `--dir`, and warn if the environment points to another.
 fn check_cluster_is_named(dir: &TestDir, cluster: &Cluster) {
     let snapshot = dir.file("named.snap").display().to_string();
     for arguments in [&["doctor"][..], &["snapshot", &snapshot]] {
@@ -166,6 +167,42 @@ fn check_cluster_is_named(dir: &TestDir, cluster: &Cluster) {
         }
     }
     fs::remove_file(snapshot).unwrap();
+}
+
+/// Checks that commands don't fall back to the default practice cluster while the environment points to another.
+fn check_default_cluster_is_refused(dir: &TestDir, cluster: &Cluster) {
+    let state = tempfile::tempdir().unwrap();
+    let clusters = state.path().join("baokit/ha-cluster");
+    fs::create_dir_all(&clusters).unwrap();
+    symlink(dir.path(), clusters.join("default")).unwrap();
+    let run = |address: &str, arguments: &[&str]| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_ha-cluster"));
+        command.args(arguments).env("XDG_STATE_HOME", state.path()).env("BAO_ADDR", address);
+        RunOutput::new(command.output().unwrap())
+    };
+    let other = "https://127.0.0.1:1";
+    let backup = state.path().join("backup.snap").display().to_string();
+    fs::write(&backup, "production").unwrap();
+
+    for arguments in [
+        &["snapshot", &backup][..],
+        &["autopilot"],
+        &["restore", &backup],
+        &["doctor"],
+        &["upgrade", "--dry-run"],
+        &["rotate-certs", "--dry-run"],
+    ] {
+        let refused = run(other, arguments);
+        assert_eq!((refused.status, refused.out.as_str()), (Some(2), ""), "{arguments:?}: {}", refused.err);
+        assert!(refused.err.contains("--url \"$BAO_ADDR\"") && refused.err.contains("--name default"), "{refused:?}");
+    }
+    assert_eq!(fs::read(&backup).unwrap(), b"production");
+
+    run(other, &["snapshot", &backup, "--name", "default"]).ok();
+    run(other, &["status"]).ok();
+    for address in ["", &cluster.balancer_url()] {
+        run(address, &["snapshot", &backup]).ok();
+    }
 }
 
 /// Checks that it is an error if the leader can't write its audit log, as with a full volume.
@@ -198,6 +235,7 @@ async fn doctor_reports_injected_faults_and_passes_clean_cluster() {
 
     let (cluster, other) = (dir.open(), TestDir::without_slot());
     check_cluster_is_named(&dir, &cluster);
+    check_default_cluster_is_refused(&dir, &cluster);
     check_failing_audit_log(&dir, &cluster).await;
     let client = cluster.operator().unwrap();
     let given = cluster.client_builder().unwrap();

@@ -90,7 +90,9 @@ impl Hosts {
 impl Command {
     pub async fn run(self, location: &Location, login: &Login) -> Result<ExitCode> {
         let (Self::Snapshot { hosts, .. } | Self::Restore { hosts, .. } | Self::Autopilot { hosts, .. }) = &self;
-        location.announce_unless_remote(&hosts.url);
+        if let Err(status) = location.check_target(&hosts.url) {
+            return Ok(status);
+        }
         match self {
             Self::Snapshot { path, every, keep, hosts } => {
                 let path = match path {

@@ -32,7 +32,9 @@ pub enum Command {
 impl Command {
     pub async fn run(self, location: &Location, login: &Login) -> Result<ExitCode> {
         let Self::RotateCerts { prepare, dry_run, url, check } = self;
-        location.announce_unless_remote(&url);
+        if let Err(status) = location.check_target(&url) {
+            return Ok(status);
+        }
         if !url.is_empty() {
             let given = settings_from_env().urls(&url).build()?;
             let certificates = HostCertificates::look_through(&login.track(connect(&url).await?), &given).await?;

@@ -46,7 +46,9 @@ impl Command {
 
     async fn examine(self, location: &Location, login: &Login) -> Result<ExitCode> {
         let Self::Doctor { url, env_file, snapshots, json } = self;
-        location.announce_unless_remote(&url);
+        if let Err(status) = location.check_target(&url) {
+            return Ok(status);
+        }
         let mut facts = Facts::new();
         let unreadable = |path: &Path, error: &io::Error| {
             Error::new(format!("could not read {}: {error}", path.display()), "check the path and the file's contents")

@@ -61,7 +61,9 @@ impl Command {
     pub async fn run(self, location: &Location, login: &Login) -> Result<ExitCode> {
         let (Self::Add { how, .. } | Self::Replace { how, .. } | Self::Remove { how, .. } | Self::Upgrade { how, .. }) =
             &self;
-        location.announce_unless_remote(&how.url);
+        if let Err(status) = location.check_target(&how.url) {
+            return Ok(status);
+        }
         if !how.url.is_empty() {
             print(&self.on_hosts(how, login).await?)?;
             return Ok(ExitCode::SUCCESS);
