@@ -197,7 +197,20 @@ impl fmt::Display for Restore {
             f,
             "  warning: secret IDs and tokens that were revoked after the snapshot work again, and newer ones are \
              lost. Revoke the old ones again, and issue new ones to the applications that lost theirs"
-        )
+        )?;
+        write!(
+            f,
+            "  warning: transit keys and key versions created after the snapshot are removed, so data encrypted with \
+             them can't be decrypted"
+        )?;
+        match self.target {
+            Target::New(_) => writeln!(f),
+            Target::Running(_) => writeln!(
+                f,
+                ". Keep the backup from step 1, which has them, and stop applications that encrypt until the standbys \
+                 have restarted"
+            ),
+        }
     }
 }
 

@@ -182,6 +182,9 @@ const LEASE_WARNING: &str = "leases created after the snapshot are dropped witho
 /// The part of a restore plan that warns about credentials.
 const CREDENTIAL_WARNING: &str = "secret IDs and tokens that were revoked after the snapshot work again";
 
+/// The part of a restore plan that warns about transit keys.
+const TRANSIT_WARNING: &str = "transit keys and key versions created after the snapshot are removed";
+
 /// Checks that no dry run changes a file, a process or the membership of a running cluster.
 fn check_dry_runs(dir: &TestDir, backup: &BackupDir, balancer: &str, root: &str) {
     let state = || {
@@ -220,6 +223,7 @@ fn check_dry_runs(dir: &TestDir, backup: &BackupDir, balancer: &str, root: &str)
     ] {
         let plan = plan.ok().err;
         assert!(plan.contains(LEASE_WARNING) && plan.contains(CREDENTIAL_WARNING), "{plan}");
+        assert!(plan.contains(TRANSIT_WARNING) && plan.contains("Keep the backup"), "{plan}");
     }
     // Not `assert_eq!`, which would print the keys.
     assert!(state() == before, "a dry run changed something");
@@ -324,6 +328,8 @@ async fn client_recovers_after_cluster_is_rebuilt_from_snapshot() {
     let plan = dir.run(restore.iter().chain(&["--dry-run"])).ok().err;
     assert!(remains() == interrupted, "the dry run changed the interrupted restore");
     assert!(plan.contains(&format!("remove {}", half.display())) && plan.contains(LEASE_WARNING), "{plan}");
+    // A new cluster has no data to back up.
+    assert!(plan.contains(TRANSIT_WARNING) && !plan.contains("Keep the backup"), "{plan}");
     dir.run(restore).ok();
     assert!(!half.exists());
 

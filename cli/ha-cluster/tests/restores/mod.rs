@@ -11,7 +11,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
 use crate::run_remote;
-use crate::support::{RunOutput, TestDir};
+use crate::support::{RunOutput, TestDir, code};
 
 pub async fn post(client: &Client, path: &str, body: Value) -> Value {
     client.request("POST", path, Some(body.into())).await.unwrap().expose().clone()
@@ -66,6 +66,7 @@ async fn restore_succeeds_only_if_every_node_serves_the_snapshot() {
 
     post(&operator, "transit/keys/key/rotate", json!({})).await;
     crate::until("every node has cached the new key", async || key_versions(&cluster).await == [2, 2, 2]).await;
+    let encrypted = post(&operator, "transit/encrypt/key", json!({"plaintext": "YQ=="})).await;
     // One standby misses the restore, and starts with the rotated key.
     let leader = cluster.leader().await.unwrap();
     let (absent, _) = cluster.nodes().find(|(id, _)| *id != leader).unwrap();
@@ -73,6 +74,10 @@ async fn restore_succeeds_only_if_every_node_serves_the_snapshot() {
     let output = dir.run(["restore", &snapshot]).ok().err;
     assert_eq!(output.matches("restarted node").count(), 2, "{output}");
     assert_eq!(key_versions(&cluster).await, [1, 1, 1], "{output}");
+    // As the plan warns, the newer key version is gone.
+    let body = json!({"ciphertext": encrypted["data"]["ciphertext"]});
+    let lost = cluster.operator().unwrap().request("POST", "transit/decrypt/key", Some(body.into())).await;
+    assert_eq!(code(lost), Code::RequestRejected);
 
     // On a busy machine, the pause can come so late that the standbys get the snapshot.
     let mut attempts = 0..5;
