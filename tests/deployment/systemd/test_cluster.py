@@ -12,6 +12,8 @@ from lab_operator import PRODUCTION, Operator, block
 NODES = (1, 3, 4)
 SNAPSHOTS = "/var/lib/openbao-snapshots"
 STAMP = "/var/lib/prometheus/node-exporter/openbao-snapshot.prom"
+# The settings that `DynamicUser=yes` implies.
+RESTRICTIONS = ("NoNewPrivileges", "PrivateTmp", "ProtectHome", "ProtectSystem", "RemoveIPC", "RestrictSUIDSGID")
 EVERY_SECOND = "[Timer]\nOnCalendar=*:*:*\nRandomizedDelaySec=0\nAccuracySec=1s\n"
 PROMETHEUS = """
 global: { scrape_interval: 1s, evaluation_interval: 1s }
@@ -87,6 +89,36 @@ def test_snapshots_are_copied(operator: Operator, first: Host) -> None:
     saved = snapshots(first)
     operator.follow("rsync")
     assert set(operator.run("find snapshots -type f -size +1k -printf '%f\n'").split()) >= saved
+
+
+@pytest.mark.parametrize("folder", [SNAPSHOTS, f"{SNAPSHOTS}/"])
+def test_tar_copies_the_snapshots(first: Host, folder: str) -> None:
+    saved = snapshots(first)
+    assert saved and {Path(name).name for name in first.run(f"tar c {folder} | tar t").split()} >= saved
+
+
+def test_snapshots_and_nodes_are_closed_to_each_other(first: Host) -> None:
+    user = first.unit("openbao-snapshot", "User")
+    first.run(f"runuser -u {user} -- test -r {SNAPSHOTS}")
+    assert first.attempt(f"runuser -u openbao -- test -r {SNAPSHOTS}").returncode == 1
+    assert first.attempt(f"runuser -u {user} -- test -r /opt/openbao/tls/tls.key").returncode == 1
+
+
+def test_snapshots_and_restrictions_survive_the_upgrade_from_a_dynamic_user(operator: Operator, hosts: dict[str, Host]) -> None:
+    host, unit = hosts["openbao-3"], "openbao-snapshot"
+    # The unit of baokit 0.10.
+    dynamic = f"sed -E -i.new 's/^User=.*/DynamicUser=yes/; /^({'|'.join(RESTRICTIONS)})=/{{/ProtectHome/!d}}' {unit}.service"
+    operator.run(f"{dynamic}; timer 3; mv {unit}.service.new {unit}.service")
+    host.run(f"test -L {SNAPSHOTS}; userdel openbao-backup; sha256sum {SNAPSHOTS}/*.snap > /root/sums")
+    before = snapshots(host)
+    implied = {name: host.unit(unit, name) for name in RESTRICTIONS}
+
+    # A snapshot's name has whole seconds.
+    operator.run("sleep 1; timer 3")
+    host.run(f"test ! -L {SNAPSHOTS}; runuser -u openbao-backup -- sha256sum --check < /root/sums")
+    assert snapshots(host) > before
+    assert {name: host.unit(unit, name) for name in RESTRICTIONS} == implied
+    host.run(f"systemctl disable --now {unit}.timer")
 
 
 def test_alert_notices_that_snapshots_have_ended(operator: Operator, first: Host) -> None:

@@ -33,7 +33,7 @@ async fn commands_revoke_only_their_own_tokens() {
     let url = server.url().replace("127.0.0.1", "localhost");
     let command = |arguments: &[&str]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_ha-cluster"));
-        // As in examples/deploy/openbao-snapshot.service, whose dynamic user has no home folder.
+        // As in examples/deploy/openbao-snapshot.service, whose user has no home folder.
         command.env_remove("HOME").env_remove("XDG_STATE_HOME");
         command.args(arguments).args(["--url", &url]).env("OPENBAO_ROLE_ID", "operator");
         command.env("OPENBAO_SECRET_ID", issued["data"]["secret_id"].as_str().unwrap());
