@@ -109,9 +109,10 @@ snapshotAgent:
   config:
     s3Host: s3.internal # change
     s3Bucket: openbao-snapshots # change
-    # A folder for these snapshots alone, with a final slash. The agent deletes every older file in it.
+    # A folder, with a final slash. Give the bucket a lifecycle rule that expires old snapshots there.
     s3Uri: s3://openbao-snapshots/hourly/ # change
-    s3ExpireDays: "14"
+    # With the chart's default, the agent deletes every object in that folder after 14 days, even if it isn't a snapshot.
+    s3ExpireDays: ""
   extraEnvironmentVars:
     BAO_CACERT: /etc/openbao/ca.crt
   extraVolumes:

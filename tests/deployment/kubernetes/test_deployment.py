@@ -70,6 +70,12 @@ def test_monitoring_values_render(deployment: Deployment) -> None:
     assert rendered.count("kind: PodMonitor") == 2
 
 
+def test_snapshot_agent_deletes_nothing(deployment: Deployment) -> None:
+    # The agent's script deletes old objects unless this variable is empty. The chart's default is 14.
+    settings = json.loads(deployment.output("kubectl get configmap openbao-snapshot -o json"))["data"]
+    assert settings["S3_EXPIRE_DAYS"] == ""
+
+
 def test_pods_leave_only_short_lived_tokens(deployment: Deployment, leader: None) -> None:
     accessors = "bao list -format=json auth/token/accessors | jq -r '.[]'"
     lookups = deployment.output(f"{AS_ROOT}{accessors} | xargs -n1 bao token lookup -format=json -accessor -- | jq -s")
