@@ -13,6 +13,8 @@ from report import Part
 PACKAGES = ("kubernetes-server=1.34.3", "kubernetes-client=1.34.3", "kubernetes-helm=4.2.0", "etcd=3.4.16")
 CHART_VERSION = "0.29.2"
 ISOLATED = ["unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc", "--map-root-user"]
+# A probe that times out leaves an orphan, and its pod can't exit until PID 1 has reaped that. A shell does, but pytest doesn't.
+INIT = ["sh", "-c", '"$@"; exit', "init"]
 
 
 def kubernetes(part: Part) -> None:
@@ -30,7 +32,7 @@ def kubernetes(part: Part) -> None:
         "CHART": str(_chart(path)),
     }
     pytest = [sys.executable, "-B", "-m", "pytest", "-q", "-p", "no:cacheprovider", "tests/deployment/kubernetes"]
-    part.pytest("the page, and failures of its deployment", [*ISOLATED, *pytest], env=env)
+    part.pytest("the page, and failures of its deployment", [*ISOLATED, *INIT, *pytest], env=env)
 
 
 def _chart(path: str) -> Path:
