@@ -182,7 +182,8 @@ fn check_default_cluster_is_refused(dir: &TestDir, cluster: &Cluster) {
     };
     let other = "https://127.0.0.1:1";
     let backup = state.path().join("backup.snap").display().to_string();
-    fs::write(&backup, "production").unwrap();
+    run("", &["snapshot", &backup]).ok();
+    let saved = fs::read(&backup).unwrap();
 
     for arguments in [
         &["snapshot", &backup][..],
@@ -196,13 +197,11 @@ fn check_default_cluster_is_refused(dir: &TestDir, cluster: &Cluster) {
         assert_eq!((refused.status, refused.out.as_str()), (Some(2), ""), "{arguments:?}: {}", refused.err);
         assert!(refused.err.contains("--url \"$BAO_ADDR\"") && refused.err.contains("--name default"), "{refused:?}");
     }
-    assert_eq!(fs::read(&backup).unwrap(), b"production");
+    assert!(fs::read(&backup).unwrap() == saved, "the backup was replaced");
 
     run(other, &["snapshot", &backup, "--name", "default"]).ok();
     run(other, &["status"]).ok();
-    for address in ["", &cluster.balancer_url()] {
-        run(address, &["snapshot", &backup]).ok();
-    }
+    run(&cluster.balancer_url(), &["snapshot", &backup]).ok();
 }
 
 /// Checks that it is an error if the leader can't write its audit log, as with a full volume.
