@@ -167,7 +167,7 @@ def _narrower_routers(cluster: Cluster, api: int) -> None:
 
 def _plain_statuses(cluster: Cluster, *ports: int) -> list[int | None]:
     """Requests both routers over plain HTTP, with and without a forged `X-Forwarded-Proto`."""
-    variants = ({}, CLAIMS_HTTPS)
+    variants = (None, CLAIMS_HTTPS)
     return [cluster.get(port, path, tls=False, headers=headers) for port in ports for path in ROUTED for headers in variants]
 
 
