@@ -400,7 +400,13 @@ def test_create_keeps_the_applications_own_role(connect: Connect) -> None:
 
 def test_create_without_owner_role_fails_first(connect: Connect, owners: Callable[[], set[str]]) -> None:
     wrapper = connect()
-    for sql in ("CREATE TABLE a ()", "CREATE TABLE a (); SET ROLE app", "SET ROLE NONE; CREATE TABLE a ()"):
+    for sql in (
+        "CREATE TABLE a ()",
+        "CREATE TABLE a (); SET ROLE app",
+        "SET ROLE NONE; CREATE TABLE a ()",
+        "SET ROLE app; RESET ROLE; CREATE TABLE a ()",
+        "BEGIN; SET LOCAL ROLE app; COMMIT; CREATE TABLE a ()",
+    ):
         with pytest.raises(ImproperlyConfigured, match=r"DATABASES\['default'\] has no OWNER_ROLE"):
             execute(wrapper, sql)
     assert owners() == set()
@@ -418,6 +424,8 @@ def test_create_without_owner_role_works_if_the_user_keeps_nothing(
         "REVOKE CREATE ON SCHEMA new FROM PUBLIC",
         "ALTER DEFAULT PRIVILEGES FOR ROLE app IN SCHEMA new GRANT SELECT ON TABLES TO postgres",
         "DISCARD TEMP",
+        "SELECT t.create FROM (SELECT 1 AS create) t",
+        "DO $$ BEGIN SET LOCAL ROLE app; CREATE TABLE d (); END $$",
         "SET LOCAL ROLE app; CREATE TABLE b ()",
         "SET ROLE app",
         "CREATE TABLE c ()",

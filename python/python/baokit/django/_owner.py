@@ -31,7 +31,10 @@ _COMMAND = re.compile(
 # Code that `_COMMAND` matches, but that leaves the session's user with nothing to own.
 _LEAVES_NO_OBJECT = re.compile(
     r"""
-    (^|;) \s* SET \s+ (LOCAL \s+ | SESSION \s+)? ROLE\b (?! [\s=]* (TO \s+)? (NONE | DEFAULT)\b) .*
+    # Everything from a `SET ROLE` to the statement that ends its effect.
+    (^ | ; | \bBEGIN\b) \s* SET \s+ ((?P<local> LOCAL) \s+ | SESSION \s+)? ROLE\b (?! [\s=]* (TO \s+)? (NONE | DEFAULT)\b)
+      .*? (?= $ | ; \s* ((RE)?SET \s+ (LOCAL \s+ | SESSION \s+)? ROLE | (?(local) (COMMIT | ROLLBACK) | DISCARD))\b)
+    | (\. | \bAS \s+) CREATE\b                                      # A column's name.
     | \bALTER \s+ DEFAULT \s+ PRIVILEGES \s+ FOR\b
     | \bCREATE \s* (, | ON\b)                                       # The privilege, in GRANT and REVOKE.
     | \bCREATE \s+ (GROUP | ROLE | USER (?! \s+ MAPPING\b))\b       # A role has no owner.

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 _MAX_CHECKOUTS = 10
 _NO_OWNER = (
     "DATABASES[%r] has no OWNER_ROLE, so its temporary user would own what it creates, and couldn't be dropped: set it to the "
-    "role that owns your tables"
+    "role that owns your tables, or to None if your SQL changes the owner itself"
 )
 _SEVERAL_TRANSACTIONS = (
     "SQL with several transactions can't switch to the OWNER_ROLE of DATABASES[%r], so the temporary user would own what it "
