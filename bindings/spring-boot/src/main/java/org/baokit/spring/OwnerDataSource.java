@@ -77,6 +77,7 @@ final class OwnerDataSource extends DelegatingDataSource {
 
   /** The pool whose credential and settings a tool uses, and the URL that it connects to. */
   record Target(KeptDataSource pool, String url) {
+    // It is matched against the handle's toString(), which has the URI and then a parenthesis.
     private static final Pattern LEASED =
         Pattern.compile("(?i:\\+(database|lease))://(?!.+/static-creds/[^/]+$)");
     private static final Pattern LOGIN_IN_URL =

@@ -81,11 +81,11 @@ final class OwnerRole implements SmartInitializingSingleton {
       return;
     }
     if (target.isLeased() && target.isPostgres() && !target.hasSwitchedRole()) {
+      // If a role is set, the migrations need it, and "none" would take it from them.
+      String optOut = role.isEmpty() ? ", or set " + ClientSettings.OWNER_ROLE + OPT_OUT : "";
       throw new StartupException(
           "Hibernate" + TEMPORARY,
-          "replace its schema generation (ddl-auto or generate-ddl) with migrations, or set "
-              + ClientSettings.OWNER_ROLE
-              + OPT_OUT);
+          "replace its schema generation (ddl-auto or generate-ddl) with migrations" + optOut);
     }
   }
 
