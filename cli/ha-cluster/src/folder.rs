@@ -83,7 +83,7 @@ impl Folder {
         if !files::is_regular(&path.join(MARKER)) {
             return Err(Error::new(
                 format!("there is no cluster in {}", path.display()),
-                "create one with `up`, or select another with --name or --dir",
+                "create one with `up`, or select another with --name or --dir, or on other hosts with --url",
             ));
         }
         Self::at(path)
