@@ -5,6 +5,7 @@ pub mod conflict;
 mod destination;
 pub mod mounts;
 mod own_login;
+mod replacement;
 mod target;
 pub mod token;
 
@@ -21,6 +22,7 @@ use bao_login::BaoLogin;
 pub use bao_login::store::{Store, overriding_variables};
 pub use destination::Inherited;
 use own_login::OwnLogin;
+pub use replacement::FileNames;
 pub use target::Target;
 
 /// The variable with the access token for a Secrets API.
@@ -113,8 +115,8 @@ impl Options {
             return Ok(Connection { client, server: Some(server), fallback: None });
         }
         let url = self.secrets_api.clone().or_else(|| environment.text(SECRETS_API));
-        describe_connection(environment, url.is_some());
         let Some(url) = url else { return self.with_bao_login(environment, provider) };
+        describe_connection(environment, true);
         let missing = || Error::usage(format!("{ACCESS_TOKEN} isn't set: a Secrets API needs an access token"));
         let builder = Builder::from_lookup(provider, |name| environment.text(name)).secrets_api(url);
         let client = builder.token(environment.text(ACCESS_TOKEN).ok_or_else(missing)?).build()?;
@@ -130,8 +132,14 @@ impl Options {
         let is_replaced =
             |name: &str| bao_login::store::TOKEN_PATHS.contains(&name) && !matches!(login, Ok(BaoLogin::File(_)));
         let lookup = |name: &str| environment.text(name).filter(|_| !is_replaced(name));
-        let lacks_address =
-            Settings::from_lookup(provider, lookup).is_err_and(|error| error.known_cause() == Some(Cause::NoAddress));
+        let cause = Settings::from_lookup(provider, lookup).err().and_then(|error| error.known_cause());
+        let lacks_address = cause == Some(Cause::NoAddress);
+        let mut in_use = environment.clone();
+        if cause == Some(Cause::CredentialOfOtherServer) {
+            // A hint must not blame a token that wasn't sent.
+            in_use.retain(|name, _| !name.ends_with("_TOKEN") && !name.ends_with("_TOKEN_FILE"));
+        }
+        describe_connection(&in_use, false);
         let lookup = |name: &str| match name.ends_with("_URL") && lacks_address {
             true => Some(DEFAULT_ADDRESS.to_owned()).filter(|_| matches!(name, "OPENBAO_URL" | "HASHICORP_URL")),
             false => lookup(name),

@@ -115,7 +115,7 @@ pub async fn execute(arguments: Arguments, options: &mut Options, mut environmen
     // An env file doesn't get to claim that this is GitHub Actions.
     let masks = arguments.mask.then(|| Masks::new(&environment)).transpose()?;
     let inherited = Inherited::of(&environment);
-    let Loaded { outputs, expanded, named } = arguments.layers.load(&mut environment)?;
+    let Loaded { outputs, expanded, file_names } = arguments.layers.load(&mut environment)?;
     let mut wanted = References::new();
     for output in &outputs {
         for reference in output.references() {
@@ -134,7 +134,7 @@ pub async fn execute(arguments: Arguments, options: &mut Options, mut environmen
 
     options.follows_login = can_change;
     let uris: Vec<_> = wanted.keys().map(|reference| reference.as_given()).collect();
-    inherited.yield_to_env_files(&mut environment, &named, mounts::provider(&uris)?);
+    file_names.replace_inherited(&mut environment, inherited.environment(), mounts::provider(&uris)?);
     options.inherited = Some(inherited);
     let mut waiting = None;
     let connection = match uris.is_empty() && !options.dev && !arguments.pass_token {

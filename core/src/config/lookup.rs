@@ -214,7 +214,9 @@ fn read_settings(draft: &mut Draft, lookup: Lookup<'_>) -> Result<()> {
 pub(super) fn read_first(draft: &mut Draft, variables: &Variables<'_>, setting: &Setting) -> Result<()> {
     let Some(found) = variables.find_first(setting.variables, setting.kind) else { return Ok(()) };
     let [own, others @ ..] = variables.prefixes;
-    if let Some(prefix) = others.into_iter().find(|prefix| setting.is_credential && found.key.starts_with(prefix))
+    // `BAO_TOKEN_PATH` is where `baokit login` stores its token, whichever server that is for.
+    let is_credential = setting.is_credential && !found.key.ends_with("_TOKEN_PATH");
+    if let Some(prefix) = others.into_iter().find(|prefix| is_credential && found.key.starts_with(prefix))
         && let Some(reason) = other_server(draft, variables, prefix)
     {
         draft.login.withhold(setting.name, found, reason);

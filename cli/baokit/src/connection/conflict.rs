@@ -15,8 +15,11 @@ pub fn prefixes(provider: Provider) -> [&'static str; 3] {
 /// Fails if baokit's own variables and those of the official client name different servers or namespaces.
 pub fn reject(environment: &Environment, provider: Provider) -> Result<()> {
     let [own, official, _] = prefixes(provider);
-    let (url, address) = (format!("{own}_URL"), format!("{official}_ADDR"));
-    if let Some(nodes) = nodes_of(environment, provider, &url)
+    let address = format!("{official}_ADDR");
+    let url =
+        [own, official].map(|prefix| format!("{prefix}_URL")).into_iter().find(|url| environment.text(url).is_some());
+    if let Some(url) = url
+        && let Some(nodes) = nodes_of(environment, provider, &url)
         && environment.text(&address).is_some()
         && !names_nodes(environment, provider, &address, &nodes)
     {

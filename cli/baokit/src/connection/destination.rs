@@ -1,20 +1,15 @@
-//! Handles a server that an env file names: it replaces the inherited one, but doesn't get that one's credentials.
+//! Keeps the stored login from a server or proxy that only an env file names. The token may be another server's.
 
-use std::collections::BTreeSet;
-use std::ffi::OsString;
 use std::fmt;
 
-use baokit::config::table::SETTINGS;
 use baokit::config::{Credential, Proxy};
 use baokit::{Origin, Provider, Settings, SettingsBuilder};
 
 use super::bao_login::store::TOKEN_PATHS;
-use super::conflict::{names_nodes, nodes_of, prefixes};
 use super::{DEFAULT_ADDRESS, PREFIXES};
-use crate::environment::{Environment, identity};
+use crate::environment::Environment;
 use crate::error::{Error, Result};
 
-const SERVERS: [&str; 3] = ["URL", "ADDR", "AGENT_ADDR"];
 const ADDRESSES: [&str; 5] = ["URL", "ADDR", "AGENT_ADDR", "PROXY_ADDR", "HTTP_PROXY"];
 
 /// The environment before any env file was loaded.
@@ -25,38 +20,8 @@ impl Inherited {
         Self(environment.clone())
     }
 
-    /// Removes the inherited addresses and namespaces if the env files, whose variables are `named`, have their own.
-    /// Otherwise an exported `OPENBAO_URL` would take precedence over a file's `BAO_ADDR`.
-    pub fn yield_to_env_files(&self, environment: &mut Environment, named: &BTreeSet<OsString>, provider: Provider) {
-        let is_named = |name: &String| named.contains(&identity(name));
-        let namespaces = prefixes(provider).map(|prefix| format!("{prefix}_NAMESPACE"));
-        if namespaces.iter().any(|name| is_named(name) && environment.get(name).is_some()) {
-            namespaces.iter().filter(|name| !is_named(name)).for_each(|name| environment.remove(name));
-        }
-        let servers = |prefix: &str| SERVERS.map(|suffix| format!("{prefix}_{suffix}"));
-        let own: Vec<_> = prefixes(provider).into_iter().flat_map(servers).filter(is_named).collect();
-        let Some(first) = own.iter().find(|name| environment.text(name).is_some()) else { return };
-        let nodes: Vec<_> = own.iter().filter_map(|name| nodes_of(environment, provider, name)).flatten().collect();
-        let is_agent = |name: &str| name.ends_with("_AGENT_ADDR");
-        let has_credential = prefixes(provider).into_iter().flat_map(credentials).any(|name| is_named(&name));
-        for prefix in prefixes(provider) {
-            let replaced: Vec<_> =
-                servers(prefix).into_iter().filter(|name| !is_named(name) && self.0.text(name).is_some()).collect();
-            replaced.iter().for_each(|name| environment.remove(name));
-            let is_same_server = replaced.iter().any(|name| names_nodes(&self.0, provider, name, &nodes));
-            // An agent stands for whichever server is behind it.
-            let address = replaced.iter().find(|name| !is_agent(name) && !is_agent(first) && !is_same_server);
-            let Some(address) = address else { continue };
-            for name in credentials(prefix).filter(|name| !is_named(name) && self.0.text(name).is_some()) {
-                environment.remove(&name);
-                if !has_credential {
-                    log::warn!(
-                        "{name} is for {address}, which the env file's {first} replaces: to use it there, add a line with \
-                         its name to the file"
-                    );
-                }
-            }
-        }
+    pub fn environment(&self) -> &Environment {
+        &self.0
     }
 
     /// Fails if `settings`, which come from `environment`, have an address that the inherited variables don't select.
@@ -98,14 +63,6 @@ impl fmt::Debug for Inherited {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Inherited").finish_non_exhaustive()
     }
-}
-
-/// Returns the variables with `prefix` that hold a credential, except the path of the stored login.
-fn credentials(prefix: &'static str) -> impl Iterator<Item = String> {
-    let is_own = matches!(prefix, "OPENBAO" | "HASHICORP");
-    let settings = SETTINGS.iter().filter(move |it| it.is_credential && (is_own || !it.has_own_prefix_only));
-    let names = settings.flat_map(|it| it.variables).map(move |name| name.replacen('*', prefix, 1));
-    names.filter(|name| !TOKEN_PATHS.contains(&name.as_str()))
 }
 
 fn variables(suffix: &str) -> [String; 4] {

@@ -14,6 +14,7 @@ use super::reference::is_reference;
 use super::surprises;
 use super::template::{Content, Position};
 use super::treatment::Treatment;
+use crate::connection::FileNames;
 use crate::environment::{Environment, identity};
 use crate::error::{Error, Result};
 use crate::variables::{Variable, unexpanded_name, variable};
@@ -36,8 +37,7 @@ pub struct EnvFiles<'a> {
     expanded: usize,
     /// The variables that were expanded in the values of others.
     pub used: BTreeSet<String>,
-    /// The [`identity`] of each variable that a file assigns, or inherits by its bare name.
-    pub named: BTreeSet<OsString>,
+    pub names: FileNames,
 }
 
 impl<'a> EnvFiles<'a> {
@@ -51,7 +51,7 @@ impl<'a> EnvFiles<'a> {
             outputs: BTreeMap::new(),
             expanded: 0,
             used: BTreeSet::new(),
-            named: BTreeSet::new(),
+            names: FileNames::default(),
         }
     }
 
@@ -81,7 +81,7 @@ impl<'a> EnvFiles<'a> {
             }
             let output = self.assign(assignment, &subject, path)?;
             self.outputs.insert(identity(name), (position, output));
-            self.named.insert(identity(name));
+            self.names.assigned.insert(identity(name));
         }
         Ok(())
     }
@@ -99,7 +99,8 @@ impl<'a> EnvFiles<'a> {
         if let Some(value) = self.inherited.get(name) {
             self.environment.set(name, value);
             self.outputs.remove(&identity(name));
-            self.named.insert(identity(name));
+            self.names.assigned.remove(&identity(name));
+            self.names.kept.insert(identity(name));
         } else if !self.outputs.contains_key(&identity(name)) {
             // Don't quote it: it may be a part of a secret.
             log::warn!(

@@ -1,7 +1,6 @@
 //! The arguments that add variables and files, in the order in which they were given.
 
 use std::collections::BTreeSet;
-use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::{ArgMatches, Args, FromArgMatches};
@@ -9,6 +8,7 @@ use clap::{ArgMatches, Args, FromArgMatches};
 use super::env_files::EnvFiles;
 use super::outputs::Output;
 use super::treatment::Treatment;
+use crate::connection::FileNames;
 use crate::environment::Environment;
 use crate::error::Result;
 
@@ -52,8 +52,7 @@ pub struct Loaded {
     pub outputs: Vec<Output>,
     /// The names that `--expand` replaced.
     pub expanded: BTreeSet<String>,
-    /// The variables of the env files.
-    pub named: BTreeSet<OsString>,
+    pub file_names: FileNames,
 }
 
 impl Layers {
@@ -64,7 +63,7 @@ impl Layers {
         let mut env_files = EnvFiles::new(environment, &treatment, flags.expand);
         env_file.iter().zip(&flags.env_file).try_for_each(|(position, path)| env_files.load(*position, path))?;
         let expanded = std::mem::take(&mut env_files.used);
-        let named = std::mem::take(&mut env_files.named);
+        let file_names = std::mem::take(&mut env_files.names);
         let mut outputs = env_files.finish()?;
         for (positions, arguments, parse) in [
             (from, &flags.from, Output::parse_keys as fn(&str) -> _),
@@ -76,7 +75,7 @@ impl Layers {
             }
         }
         outputs.sort_by_key(|(position, _)| *position);
-        Ok(Loaded { outputs: outputs.into_iter().map(|(_, output)| output).collect(), expanded, named })
+        Ok(Loaded { outputs: outputs.into_iter().map(|(_, output)| output).collect(), expanded, file_names })
     }
 
     /// Returns the names of `--literal`.

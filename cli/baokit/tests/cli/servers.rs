@@ -86,3 +86,39 @@ fn inherited_credential_stays_if_the_env_file_names_the_same_server() {
     fixture.file(".env", format!("OPENBAO_URL={}", fixture.server.url()));
     assert_eq!(fixture.run(&["run", "--env-file=.env", "--from=secret/app", "printenv", "NAME"]).quiet(), "one\n");
 }
+
+#[test]
+fn env_file_gets_no_credential_of_the_inherited_server_whatever_its_prefix() {
+    let (staging, production) = (server("staging"), server("production"));
+    production.file(".env", format!("VAULT_ADDR={}", staging.server.url()));
+    for name in ["OPENBAO_TOKEN", "BAO_TOKEN", "VAULT_TOKEN"] {
+        let mut command = production.command(&["run", "--env-file=.env", "--from=secret/app", "true"]);
+        command.env_remove("BAO_TOKEN").env(name, "root").finish().failure(2, &format!("{name} is for BAO_ADDR"));
+    }
+    assert!(staging.server.requests().is_empty());
+}
+
+#[test]
+fn only_an_assigned_address_replaces_the_inherited_ones() {
+    let (staging, production) = (server("staging"), server("production"));
+    let run = |lines: &str, name: &str| {
+        staging.file(".env", lines);
+        let mut command = staging.command(&["run", "--env-file=.env", "--from=secret/app", "printenv", "NAME"]);
+        command.env(name, production.server.url()).env("BAOKIT_ACCESS_TOKEN", "access").finish()
+    };
+    for name in ["OPENBAO_URL", "BAO_URL"] {
+        run("BAO_ADDR", name).failure(2, &format!("BAO_ADDR is none of the nodes in {name}"));
+    }
+    assert_eq!(run(&format!("BAO_ADDR={}", staging.server.url()), "BAOKIT_SECRETS_API").quiet(), "staging\n");
+    assert!(production.server.requests().is_empty());
+}
+
+#[test]
+fn stored_login_applies_beside_another_servers_variables() {
+    let ours = server("ours");
+    let mut read = ours.command(&["read", "secret/app#name"]);
+    read.env_remove("BAO_TOKEN").env("VAULT_ADDR", "http://127.0.0.1:1").env("VAULT_TOKEN", "theirs");
+    ours.file(".vault-token", "revoked");
+    assert!(!read.finish().failure(4, "baokit login").contains("VAULT_TOKEN"));
+    assert_eq!(read.env("VAULT_TOKEN_PATH", ours.file("token", "root")).finish().success(), "ours");
+}
