@@ -86,7 +86,7 @@ fn is_one_word(text: &str) -> bool {
     // An env loader that takes `#` for a comment leaves a placeholder unclosed.
     let mut parts = text.split("{{");
     let before_braces = parts.next();
-    let after_braces = parts.filter_map(|part| Some(part.split_once("}}")?.1));
+    let after_braces = parts.map(|part| part.split_once("}}").map_or(part.trim(), |(_, after)| after));
     !before_braces.into_iter().chain(after_braces).any(|part| part.contains(char::is_whitespace))
 }
 

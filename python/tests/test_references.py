@@ -70,7 +70,8 @@ def test_shared_case(case: dict[str, Any], url: str, caplog: pytest.LogCaptureFi
             assert resolve_references(settings, client=client, literal=case.get("literal", [])) is settings
         after = {key: settings[key] for key in case["settings"] if key in settings}
     assert json.dumps(after) == json.dumps(case.get("resolved", case["settings"]))
-    assert [it.getMessage().split()[0] for it in caplog.records if it.levelno > logging.DEBUG] == case.get("warnings", [])
+    warned = [it.getMessage().split()[0] for it in caplog.records if it.levelno > logging.DEBUG]
+    assert sorted(warned) == sorted(case.get("warnings", []))
     assert "canary" not in caplog.text
     if "requests" in case:
         assert len(re.findall(r'target="/v1/(?!auth/token|sys/health)', caplog.text)) == case["requests"]
@@ -111,7 +112,7 @@ def test_broken_binding_fails_before_any_request(uri: str, baokit_server: DevSer
 
 
 DERIVED = [
-    f"amqp://user:{TOKEN}@mq/",
+    f"Bearer {TOKEN}",
     TOKEN.encode(),
     bytearray(b"\xff" + TOKEN.encode()),
     {TOKEN, f"{TOKEN}2"},

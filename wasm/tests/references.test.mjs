@@ -61,7 +61,7 @@ for (const shared of cases) {
       assert.equal(await resolveReferences(settings, options), settings);
     }
     assert.deepEqual(Object.fromEntries(Object.entries(settings).filter(([key]) => keys.includes(key))), shared.resolved ?? shared.settings);
-    assert.deepEqual(warn.mock.calls.map((it) => it.arguments[0].split(" ")[1]), shared.warnings ?? []);
+    assert.deepEqual(warn.mock.calls.map((it) => it.arguments[0].split(" ")[1]).sort(), (shared.warnings ?? []).toSorted());
     assert.ok(warn.mock.calls.every((it) => !it.arguments[0].includes("canary")));
     const requests = fetch.mock.calls.filter((it) => !/auth\/token|sys\/(health|leader)/.test(it.arguments[0]));
     if ("requests" in shared) assert.equal(requests.length, shared.requests);

@@ -39,7 +39,12 @@ pub fn classify_setting(value: &str, is_variable: bool) -> Result<Kind<'_>> {
 #[must_use]
 pub fn is_evident(value: &str) -> bool {
     match classify(value) {
-        Kind::Reference(reference) => is_one_word(value) && split_scheme(reference.uri.trim_start()).is_some(),
+        Kind::Reference(reference) => {
+            // Docker's env files keep a comment after the value.
+            let uri = reference.uri.split_once(" #").map_or(reference.uri, |(uri, _)| uri).trim_start();
+            let lacks_only_colon = uri.contains("//") && uri.contains('#');
+            is_one_word(uri) && (split_scheme(uri).is_some() || lacks_only_colon)
+        }
         Kind::Placeholder => is_one_word(value),
         Kind::Mistake(_) => find_broken(value).is_some(),
         Kind::Text => false,
