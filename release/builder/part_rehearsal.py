@@ -190,7 +190,8 @@ def _install_jars(part: Part, folder: Path) -> None:
     baokit = folder / "cargo" / "bin" / "baokit"
     example = [baokit, "dev-server", *maven, f"-Dbaokit.build={folder}", "compile", "exec:java"]
     check("examples/kotlin", example, cwd=jvm.copy_project(ROOT / "examples" / "kotlin", str(folder)), expect=quickstarts.ROTATED)
-    spring = [baokit, "dev-server", "sh", "-c", '"$0" quickstart && "$@"', baokit, *maven, f"-Dbaokit.version={VERSION}"]
+    script = 'printf second-value | "$0" write secret/baokit/quickstart#token && "$@"'
+    spring = [baokit, "dev-server", "sh", "-c", script, baokit, *maven, f"-Dbaokit.version={VERSION}"]
     starter = jvm.copy_project(FIXTURES / "spring", str(folder))
     check("the Spring Boot starter", [*spring, "spring-boot:run"], cwd=starter, expect=says("token: second-value"))
     if (OUT / f"baokit-android-{VERSION}.aar").exists():

@@ -1,6 +1,6 @@
 import org.springframework.boot.SpringApplication;
 
-/** Prints the secret of `baokit quickstart`, which the starter imports as a property. */
+/** Prints a secret that the starter imports as a property. */
 public class Quickstart {
   public static void main(String[] args) {
     String[] settings = {"--spring.config.import=baokit:secret/baokit/quickstart"};
