@@ -134,6 +134,9 @@ fn check_word(text: &str) -> Option<Mistake> {
     let (scheme, rest) = split_scheme(uri)?;
     let lower = scheme.to_ascii_lowercase();
     let is_uri = rest.starts_with("//");
+    if lower == "optional" && scheme != lower && has_provider(rest) {
+        return Some(Mistake::certain(format!("write {OPTIONAL_PREFIX} in lower case")));
+    }
     match lower.split_once(['+', '-']).unwrap_or((&lower, "kv")) {
         _ if has_provider(scheme) => None,
         // The reference syntax of 1Password and vals.
@@ -154,6 +157,10 @@ fn check_word(text: &str) -> Option<Mistake> {
                 is_certain,
                 ..Mistake::possible(format!("write openbao+{engine}://… instead of {scheme}://…"))
             })
+        }
+        // A misspelt or missing provider. Other tools may have engines such as `database`, but not these.
+        (_, engine @ ("kv1" | "kv2")) | (engine @ ("kv1" | "kv2"), "kv") if is_uri => {
+            Some(Mistake::certain(format!("write openbao+{engine}://… instead of {scheme}://…")))
         }
         _ => None,
     }

@@ -23,6 +23,11 @@ pub fn classify_setting(value: &str, is_variable: bool) -> Result<Kind<'_>> {
             Err(error.with_advice("fill it with `baokit run`, or list the key in literal"))
         }
         kind @ Kind::Mistake(_) => match find_broken(value) {
+            // The usual advice, to add braces, would only lead to the error above.
+            Some(broken) if broken.is_bare => {
+                let error = Error::new(Code::InvalidUri).because("the value has a reference inside other text");
+                Err(error.with_advice("build it after resolving, or if it is meant as text, list the key in literal"))
+            }
             Some(broken) => {
                 let error = Error::new(Code::InvalidUri).because(broken.describe());
                 Err(error.with_advice("if it is meant as text, list the key in literal"))
@@ -68,7 +73,7 @@ pub fn reject_unexpanded(uri: &str) -> Result<()> {
     let (reason, advice) = if uri.contains(['$', '{']) {
         (
             "it is missing, and its variable wasn't expanded",
-            "expand it, or if it is a part of the name, write %24 and %7B",
+            "expand it, as `baokit run --expand` does for ${NAME}; or if it is a part of the name, write %24 and %7B",
         )
     } else if uri.contains('|') {
         (

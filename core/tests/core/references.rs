@@ -30,6 +30,9 @@ fn mistake_has_advice_that_quotes_no_value() {
     for (text, offset, advice) in [
         ("vault+kv2://canary/app", 0, "write openbao+kv2://… instead of vault+kv2://…"),
         ("optional:bao-pki://canary/web", 0, "openbao+pki://"),
+        ("opnbao+kv2://canary/app", 0, "openbao+kv2://… instead of opnbao+kv2://…"),
+        ("kv1://canary/app", 0, "openbao+kv1://"),
+        ("Optional:URI", 0, "in lower case"),
         ("\"URI\"", 0, "without the quotes"),
         ("\"openbao+kv2://canary/app", 0, "for make, with \\# instead of #"),
         ("op://canary/item/field", 0, "MOUNT/PATH#KEY"),

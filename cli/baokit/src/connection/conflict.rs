@@ -36,7 +36,7 @@ pub fn reject(environment: &Environment, provider: Provider) -> Result<()> {
         && namespace(&own) != namespace(&official)
     {
         return Err(Error::usage(format!(
-            "{own} and {official} differ, so it is unclear which namespace you mean: unset one of them"
+            "{own} and {official} differ, so it is unclear which namespace you mean: unset one of them; an empty one means the root"
         )));
     }
     Ok(())

@@ -24,7 +24,7 @@ impl FileNames {
     /// Removes from `environment` the `inherited` variables that the files replace.
     pub fn replace_inherited(&self, environment: &mut Environment, inherited: &Environment, provider: Provider) {
         let namespaces = variables(provider, &["NAMESPACE"]);
-        if namespaces.iter().any(|name| self.assigns(name) && environment.get(name).is_some()) {
+        if namespaces.iter().any(|name| self.assigns(name) && environment.text(name).is_some()) {
             self.remove_inherited(environment, &namespaces);
         }
         let addresses = variables(provider, &["URL", "ADDR", "AGENT_ADDR"]);

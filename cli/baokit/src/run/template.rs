@@ -89,7 +89,10 @@ impl Content {
         let (mut parts, mut done) = (Vec::new(), 0);
         let at = |offset| locate(subject, text, offset);
         for (open, inside) in placeholders(text) {
-            let unclosed = || Error::usage("the placeholder isn't closed: add }}").context(at(open));
+            let unclosed = || {
+                Error::usage("the placeholder isn't closed: add }}, or in an env file, quote the value")
+                    .context(at(open))
+            };
             let (body, after) = split_at_closing(inside).ok_or_else(unclosed)?;
             let (uri, filters) = body.split_once('|').map_or((body, None), |(uri, filters)| (uri, Some(filters)));
             if body.contains("{{") || uri.trim_end().contains('\n') {

@@ -46,16 +46,20 @@ impl Treatment {
             return Err(Error::usage(format!("--render {}: the variable isn't set", name.display())));
         }
         let mut outputs = Vec::new();
+        let mut unnamed = Vec::new();
         let inherited = environment.iter().filter_map(|(name, value)| Some((name.to_str()?, value.to_str()?)));
         for (name, value) in inherited.filter(|(name, _)| !is_assigned(name) && !self.is_literal(name)) {
             if self.rendered.contains(&identity(name)) || (self.renders_all && is_evident(value)) {
                 let content = Content::of_variable(value, name, &mut verbatim(value))?;
                 outputs.extend(content.as_literal().is_none().then(|| (name.to_owned(), content)));
             } else if is_evident(value) {
-                return Err(unnamed_error(name, value));
+                unnamed.push(unnamed_error(name, value));
             } else {
                 warn_if_meant_as_reference(name, value);
             }
+        }
+        if let Some(error) = unnamed.into_iter().reduce(Error::and) {
+            return Err(error);
         }
         outputs.iter().for_each(|(name, _)| environment.remove(name));
         Ok(outputs.into_iter().map(|(name, content)| Output::Variable(name, content)).collect())

@@ -29,7 +29,8 @@ fn is_base64_ending(previous: &str, line: &str) -> bool {
         && name.contains(char::is_lowercase)
         && (line.len().is_multiple_of(4) || name.contains(char::is_numeric));
     let is_padding = value == "=" || (value.is_empty() && looks_encoded);
-    is_padding && is_base64(name) && is_base64(start) && start.len() >= MIN_WRAPPED
+    let is_hex_key = start.chars().all(|c| c.is_ascii_hexdigit());
+    is_padding && is_base64(name) && is_base64(start) && start.len() >= MIN_WRAPPED && !is_hex_key
 }
 
 /// Warns of each value with a `${NAME}` that the same env file defines. An import expands nothing.

@@ -35,6 +35,12 @@ fn reference_stops_the_start_until_it_is_named() {
 }
 
 #[test]
+fn error_names_every_unnamed_variable() {
+    let outcome = Fixture::new().command(&["run", "true"]).env("A", PASSWORD).env("B", PASSWORD).finish();
+    assert!(outcome.failure(2, "--render A").contains("--render B"));
+}
+
+#[test]
 fn ordinary_value_never_stops_the_start() {
     let vectors: Value = serde_json::from_str(include_str!("../../../../tests/vectors/references.json")).unwrap();
     let case = vectors["cases"].as_array().unwrap().iter().find(|case| case["name"] == "ordinary variables pass");

@@ -72,11 +72,11 @@ fn env_file_replaces_the_inherited_server_also_for_the_child() {
         command.env_remove("BAO_ADDR").env_remove("BAO_TOKEN").env("OPENBAO_URL", production.server.url());
         command.env("OPENBAO_NAMESPACE", "production").env("OPENBAO_TOKEN", staging.server.root_token()).finish()
     };
-    assert_eq!(run("BAO_NAMESPACE=\nBAO_TOKEN=root").quiet(), "staging unset unset\n");
+    assert_eq!(run("BAO_NAMESPACE=/\nBAO_TOKEN=root").quiet(), "staging unset unset\n");
     // The inherited token is production's, unless the file names it.
-    run("BAO_NAMESPACE=").failure(2, "OPENBAO_TOKEN is for OPENBAO_URL");
-    assert_eq!(run("BAO_NAMESPACE=\nOPENBAO_TOKEN").quiet(), "staging unset unset\n");
-    run("BAO_NAMESPACE=\nOPENBAO_URL").failure(2, "BAO_ADDR is none of the nodes");
+    run("BAO_NAMESPACE=/").failure(2, "OPENBAO_TOKEN is for OPENBAO_URL");
+    assert_eq!(run("BAO_NAMESPACE=/\nOPENBAO_TOKEN").quiet(), "staging unset unset\n");
+    run("BAO_NAMESPACE=/\nOPENBAO_URL").failure(2, "BAO_ADDR is none of the nodes");
     assert!(production.server.requests().is_empty());
 }
 
@@ -121,4 +121,12 @@ fn stored_login_applies_beside_another_servers_variables() {
     ours.file(".vault-token", "revoked");
     assert!(!read.finish().failure(4, "baokit login").contains("VAULT_TOKEN"));
     assert_eq!(read.env("VAULT_TOKEN_PATH", ours.file("token", "root")).finish().success(), "ours");
+}
+
+#[test]
+fn empty_namespace_in_an_env_file_replaces_no_other() {
+    let fixture = Fixture::new();
+    fixture.file(".env", "VAULT_NAMESPACE=");
+    let mut command = fixture.command(&["run", "--env-file=.env", "printenv", "BAO_NAMESPACE"]);
+    assert_eq!(command.env("BAO_NAMESPACE", "team").finish().quiet(), "team\n");
 }

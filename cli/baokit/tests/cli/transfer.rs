@@ -336,10 +336,12 @@ fn folder_is_copied_through_a_secrets_api() {
 }
 
 #[test]
-fn empty_variable_after_a_short_word_is_accepted() {
+fn empty_variable_after_a_short_word_or_a_hex_key_is_accepted() {
     let fixture = Fixture::new();
-    fixture.command(&["import", APP, "--format=dotenv"]).feed("Jwt__Issuer=MyApplication\nJwt__Secret=\n").success();
-    assert_eq!(fixture.get("app"), json!({"Jwt__Issuer": "MyApplication", "Jwt__Secret": ""}));
+    for word in ["MyApplication", &"0f".repeat(32)] {
+        fixture.command(&["import", APP, "--format=dotenv"]).feed(format!("Jwt__Key={word}\nJwt__Secret=\n")).success();
+        assert_eq!(fixture.get("app"), json!({"Jwt__Key": word, "Jwt__Secret": ""}));
+    }
 }
 
 #[test]
