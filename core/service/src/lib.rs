@@ -34,6 +34,7 @@ pub mod resource;
 pub mod settings;
 pub mod shared;
 
+mod concurrent;
 mod engines;
 mod json;
 mod kv2;

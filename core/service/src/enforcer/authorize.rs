@@ -1,20 +1,24 @@
 //! Authorisation for applications that access the secrets themselves.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::sync::Arc;
 
-use baokit_core::Host;
+use baokit_core::{Code as CoreCode, Error as CoreError, Host};
 
+use super::query::needs_confirmation;
 use super::record::{OpenEvent, Progress};
 use super::{Access, Enforcer, Permit, Who};
 use crate::audit::Effect;
 use crate::caller::{Caller, traced};
+use crate::concurrent::run_in_order;
 use crate::error::{Code, Error, Result};
 use crate::kv2::Lookup;
 use crate::operation::Operation;
-use crate::policy::pdp::Evaluation;
+use crate::policy::pdp::{Attributes, Evaluation, parts};
 use crate::policy::{Basis, Decision, Store};
 use crate::purpose::Purpose;
+use crate::resource::Resource;
 
 impl<H: Host, S: Store> Enforcer<H, S> {
     /// Decides whether the caller may access each of `uris` for `purpose`, without executing anything. The decisions
@@ -22,6 +26,9 @@ impl<H: Host, S: Store> Enforcer<H, S> {
     ///
     /// The PDP is queried in a batch. No permit is stored, so the application must enforce [`ttl`](Decision::ttl) and
     /// [`max_uses`](Decision::max_uses). If a PDP is configured, every permit has both limits.
+    ///
+    /// The owner of each KVv2 secret is looked up once before the PDP decides. A permit for a change, or for a missing
+    /// secret, is then confirmed with another lookup. Up to eight requests are in flight at a time.
     ///
     /// # Errors
     /// See [`permit`](Self::permit). A PDP denial is returned as a decision, not as an error.
@@ -83,23 +90,55 @@ impl<H: Host, S: Store> Enforcer<H, S> {
             let permit = || (Decision { permit: true, ..Decision::default() }, None);
             return Ok(accesses.iter().map(|_| permit()).collect());
         };
-        let mut fetched = Vec::with_capacity(accesses.len());
-        let mut questions = Vec::with_capacity(accesses.len());
-        for access in accesses {
-            let attributes = self.attributes(access, caller, Lookup::AnyNode).await.map_err(Error::without_details)?;
-            questions.push(self.question(caller, access, &attributes));
-            fetched.push(attributes);
-        }
+        let mut fetched = self.attributes_of_all(caller, accesses).await.map_err(Error::without_details)?;
+        let questions: Vec<_> = accesses
+            .iter()
+            .zip(&fetched)
+            .map(|(access, attributes)| self.question(caller, access, attributes))
+            .collect();
         let started = self.host.now().monotonic;
         let mut decisions =
             self.record_pdp_metrics(started, pdp.evaluate_all_with_reasons(&self.host, &questions).await)?;
-        for ((access, attributes), evaluation) in accesses.iter().zip(&mut fetched).zip(&mut decisions) {
-            Box::pin(self.confirm(pdp, caller, access, attributes, evaluation)).await?;
-        }
+        // Skip the decisions that need no request, which would otherwise take the place of those that do.
+        let confirmations = accesses
+            .iter()
+            .zip(&mut fetched)
+            .zip(&mut decisions)
+            .filter(|((access, attributes), (decision, _))| decision.permit && needs_confirmation(access, attributes))
+            .map(|((access, attributes), evaluation)| {
+                Box::pin(self.confirm(pdp, caller, access, attributes, evaluation))
+            });
+        run_in_order(confirmations).await?;
         for (decision, _) in decisions.iter_mut().filter(|(decision, _)| decision.permit) {
             decision.ttl.get_or_insert(self.settings.grant_ttl);
             decision.max_uses.get_or_insert(self.settings.grant_max_uses);
         }
         Ok(decisions)
+    }
+
+    /// Returns the attributes for each of `accesses`, in order. Accesses to the same secret share one lookup.
+    async fn attributes_of_all(&self, caller: &Caller, accesses: &[Access]) -> Result<Vec<Attributes>> {
+        let mut seen = BTreeSet::new();
+        let distinct: Vec<_> = accesses.iter().filter(|access| seen.insert(self.lookup_key(access))).collect();
+        // Verify the mounts first. Concurrent lookups in a mount that isn't verified yet would each send that request.
+        for Access { resource, .. } in &distinct {
+            if let Some(client) = self.client_of(resource) {
+                self.count_unreachable(resource, self.verify_mount(client, resource).await)?;
+            }
+        }
+        let lookups = distinct.iter().map(|access| Box::pin(self.attributes(access, caller, Lookup::AnyNode)));
+        let found = run_in_order(lookups).await?;
+        let by_key: BTreeMap<_, _> = distinct.iter().map(|access| self.lookup_key(access)).zip(found).collect();
+        let all: Option<Vec<_>> = accesses.iter().map(|access| by_key.get(self.lookup_key(access)).cloned()).collect();
+        all.ok_or_else(|| CoreError::new(CoreCode::Internal).into())
+    }
+
+    /// Returns the URI that the attributes of `access` belong to. The keys and versions of a KVv2 secret share theirs,
+    /// but a host-registered provider may give each key its own.
+    fn lookup_key<'a>(&self, access: &'a Access) -> &'a str {
+        match &access.resource {
+            Resource::Secret(uri) if self.client_of(&access.resource).is_some() => parts(uri.as_str()).0,
+            resource => resource.as_str(),
+        }
     }
 }

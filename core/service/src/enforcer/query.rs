@@ -135,7 +135,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
 
 /// Returns `false` for a read of an existing secret. The caller could read it when the request began, and a second
 /// lookup would add a request to every read.
-fn needs_confirmation(access: &Access, attributes: &Attributes) -> bool {
+pub(super) fn needs_confirmation(access: &Access, attributes: &Attributes) -> bool {
     access.purpose.changes_state() || attributes.is_new
 }
 

@@ -21,6 +21,7 @@ pub use self::response::Decision;
 pub(crate) use self::response::Evaluation;
 
 use self::discovery::Endpoints;
+use crate::concurrent::run_in_order;
 use crate::error::{Code, Error, Result};
 use crate::settings::{PdpCredential, PdpSettings};
 use crate::single_flight::SharedResult;
@@ -103,8 +104,8 @@ impl Pdp {
     /// so is a permit with an obligation that the service can't fulfil. Each batch holds up to [`MAX_BATCH`] requests
     /// and is limited to [`TIMEOUT`].
     ///
-    /// Requests are sent individually if the PDP doesn't support batches, or if two of them give the same resource
-    /// different properties, because Cerbos 0.55 would use the first one's properties for both.
+    /// Requests are sent individually, eight at a time, if the PDP doesn't support batches, or if two of them give the
+    /// same resource different properties, because Cerbos 0.55 would use the first one's properties for both.
     ///
     /// # Errors
     /// [`Code::PdpUnreachable`]. One malformed decision fails the whole call.
@@ -124,9 +125,9 @@ impl Pdp {
             match with_timeout(host, self.evaluate_batch(host, batch)).await? {
                 Some(responses) => decisions.extend(responses),
                 None => {
-                    for question in batch {
-                        decisions.push(self.evaluate_with_reason(host, question).await?);
-                    }
+                    // `evaluate_batch` has discovered the endpoints, so these requests don't each do it again.
+                    let queries = batch.iter().map(|question| self.evaluate_with_reason(host, question));
+                    decisions.extend(run_in_order(queries).await?);
                 }
             }
         }
