@@ -448,7 +448,7 @@ impl Kv2 {
     /// Lists all keys under a folder, recursively.
     ///
     /// Endpoint: `SCAN mount/metadata/folder`, which requires the `scan` capability. Without it, or if the server
-    /// doesn't support `SCAN`, this falls back to a breadth-first walk with `LIST mount/metadata/…`, limited to
+    /// doesn't support `SCAN`, this falls back to `LIST mount/metadata/…` for several folders at a time, limited to
     /// 100,000 names, 64 levels and a single deadline.
     ///
     /// ```

@@ -3,8 +3,9 @@
 //! code is trusted.
 
 use super::cas::CasState;
-use super::list::{Pages, Scan};
+use super::list::Pages;
 use super::read::{Read, ReadResult, require_data};
+use super::scan::Scan;
 use super::secrets::require_object;
 use super::{Change, Client, ReadOptions, WriteOptions};
 use crate::call::kv2::config::{self, Kv2Config};
@@ -241,6 +242,9 @@ impl<H: Host> Client<H> {
     }
 
     /// Lists all secrets below a folder, at any depth.
+    ///
+    /// If the token or the server allows no scans, it lists several folders at a time, as [`Client::search`] does. It
+    /// then stops after 100,000 names and 64 levels. One timeout covers all requests.
     ///
     /// Endpoints: `SCAN mount/metadata/folder`, or `LIST mount/metadata/folder` for each folder.
     pub async fn kv2_scan(&self, mount: &str, folder: &str) -> Result<Scan> {

@@ -222,10 +222,14 @@ impl<H: Host> Client<H> {
     /// Those of an invalid URI, and [`TenantMountMismatch`](crate::Code::TenantMountMismatch). Request errors come from
     /// [`Pages::next`].
     pub fn list(&self, prefix: impl AsRef<str>) -> Result<Pages> {
-        if let Some((provider, rest)) = self.split_kv1_uri(prefix.as_ref()) {
-            return Ok(Pages::names(Folder::from_kv1(&self.settings.tenant().admit_kv1_folder(provider, rest)?)));
+        Ok(Pages::names(self.parse_folder(prefix.as_ref())?))
+    }
+
+    /// Parses the URI of a KVv2 or KVv1 folder, and checks it with the tenant guard.
+    pub(super) fn parse_folder(&self, prefix: &str) -> Result<Folder> {
+        if let Some((provider, rest)) = self.split_kv1_uri(prefix) {
+            return Ok(Folder::from_kv1(&self.settings.tenant().admit_kv1_folder(provider, rest)?));
         }
-        let prefix = self.parse_prefix(prefix.as_ref())?;
-        Ok(Pages::names(Folder::from_prefix(prefix.prefix())))
+        Ok(Folder::from_prefix(self.parse_prefix(prefix)?.prefix()))
     }
 }

@@ -1,0 +1,333 @@
+//! The rounds of walks, scans and searches, on virtual time. A trip is one sequential round trip.
+
+#![allow(clippy::unwrap_used, clippy::indexing_slicing)]
+
+use std::cell::Cell;
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::time::Duration;
+
+use baokit_core::{Client, Code, Walk};
+use baokit_devserver::model::Model;
+use serde_json::json as value;
+
+use crate::scenario::{CANARY_TOKEN, Reply, SECOND, World, errors, json, leader_status, modelled, permission_denied};
+
+const ROOT: &str = "openbao+kv2://secret/";
+const TRIP: Duration = Duration::from_millis(100);
+/// The number of folders in [`tree`].
+const FOLDERS: usize = 151;
+
+/// Returns `svcN/{dev,prod}/config` for 50 services, sorted.
+fn tree() -> Vec<String> {
+    let secrets = |service| ["dev", "prod"].map(|stage| format!("svc{service}/{stage}/config"));
+    let mut paths: Vec<_> = (0..50).flat_map(secrets).collect();
+    paths.sort();
+    paths
+}
+
+/// A server's behaviour, by the target of a request.
+struct Server {
+    latency: fn(&str) -> Duration,
+    is_denied: fn(&str) -> bool,
+}
+
+/// A healthy server with the production guide's policy, which allows no scans.
+const HEALTHY: Server = Server { latency: |_| TRIP, is_denied: |target| target.contains("scan=true") };
+
+/// A healthy server whose policy doesn't allow detailed lists either.
+const NAMES_ONLY: Server =
+    Server { is_denied: |target| target.contains("scan=true") || target.contains("/detailed-metadata"), ..HEALTHY };
+
+impl Server {
+    /// Starts the server with secrets at `paths`.
+    fn start(self, paths: &[String]) -> World {
+        let mut model = Model::new(1, CANARY_TOKEN);
+        let world = World::slow(move |seen| {
+            let target = seen.target.as_str();
+            let latency = if target.contains("/data/") { Duration::ZERO } else { (self.latency)(target) };
+            (latency, if (self.is_denied)(target) { permission_denied() } else { modelled(&mut model, seen) })
+        });
+        let (world, client) = world.with_status(leader_status).and_client(1);
+        for path in paths {
+            world.run(client.kv2_write("secret", path, &value!({}).into(), None)).unwrap();
+        }
+        world.forget();
+        world
+    }
+}
+
+/// Returns the number of requests in each trip.
+fn trips(world: &World) -> Vec<usize> {
+    world.seen().chunk_by(|one, next| one.at == next.at).map(<[_]>::len).collect()
+}
+
+/// Returns the number of trips and of requests.
+fn cost(world: &World) -> (usize, usize) {
+    (trips(world).len(), world.seen().len())
+}
+
+/// Returns the remaining paths of a walk, which must be complete.
+fn finish(world: &World, client: &Client<World>, mut walk: Walk) -> Vec<String> {
+    let mut paths = Vec::new();
+    world.run(async {
+        while let Some(path) = walk.next(client).await.unwrap() {
+            paths.push(path);
+        }
+    });
+    assert_eq!(walk.gap(), None);
+    paths
+}
+
+/// Walks [`tree`], and returns the peak number of concurrent requests and the number of trips.
+fn walk_tree(world: &World, max_concurrent: usize) -> (usize, usize) {
+    let client = world.client(World::settings(1).max_concurrent(max_concurrent));
+    assert_eq!(finish(world, &client, client.walk(ROOT).unwrap()), tree());
+    assert_eq!(world.seen().len(), FOLDERS, "one list for each folder, and no scan");
+    (world.most_in_flight(), trips(world).len())
+}
+
+fn keys(keys: &[impl AsRef<str>]) -> Reply {
+    let keys: Vec<_> = keys.iter().map(AsRef::as_ref).collect();
+    json(200, value!({"data": {"keys": keys}}).to_string())
+}
+
+#[test]
+fn walk_uses_a_quarter_of_the_slots_up_to_sixteen() {
+    assert_eq!(walk_tree(&HEALTHY.start(&tree()), 50), (12, 15));
+    assert_eq!(walk_tree(&HEALTHY.start(&tree()), 1000), (16, 12));
+}
+
+#[test]
+fn walk_is_sequential_with_four_slots_or_fewer() {
+    for max_concurrent in [4, 1] {
+        assert_eq!(walk_tree(&HEALTHY.start(&tree()), max_concurrent), (1, FOLDERS));
+    }
+}
+
+#[test]
+fn walk_leaves_connections_free_in_browsers_and_on_workers() {
+    assert_eq!(walk_tree(&HEALTHY.start(&tree()).from_a_page(), 50), (4, 39));
+
+    for (max_concurrent, expected) in [(50, (4, 39)), (4, (1, FOLDERS))] {
+        let worker = HEALTHY.start(&tree());
+        worker.isolate_tasks();
+        assert_eq!(walk_tree(&worker, max_concurrent), expected);
+    }
+}
+
+#[test]
+fn walk_never_waits_for_a_borrowed_slot() {
+    let (world, client) = HEALTHY.start(&tree()).and_client(1);
+    // These calls are never polled again, so they keep 47 of the 50 slots.
+    let uris: Vec<_> = (0..47).map(|number| format!("{ROOT}busy{number}")).collect();
+    let mut calls: Vec<_> = uris.iter().map(|uri| Box::pin(client.metadata(uri))).collect();
+    calls.iter_mut().for_each(|call| world.poll_once(call));
+    world.forget();
+
+    assert_eq!(finish(&world, &client, client.walk(ROOT).unwrap()), tree());
+    assert_eq!(trips(&world).into_iter().max(), Some(3));
+}
+
+#[test]
+fn scan_lists_in_rounds_if_it_is_denied() {
+    let (world, client) = HEALTHY.start(&tree()).and_client(1);
+    let scan = world.run(client.kv2_scan("secret", "")).unwrap();
+    assert_eq!((scan.keys, scan.is_complete), (tree(), true));
+    assert_eq!(cost(&world), (16, 1 + FOLDERS));
+}
+
+#[test]
+fn search_and_rotation_status_list_in_rounds() {
+    // Each folder takes a page and a check for hidden names, as in a sequential walk. One scan is denied.
+    let expected = (28, 2 * FOLDERS + 1);
+
+    let (world, client) = HEALTHY.start(&tree()).and_client(1);
+    let found = world.run(client.search(ROOT, "prod")).unwrap();
+    assert_eq!((found.uris.len(), found.is_complete), (50, true));
+    assert_eq!(cost(&world), expected);
+
+    world.forget();
+    assert_eq!(world.run(client.rotation_status(ROOT)).unwrap(), []);
+    assert_eq!(cost(&world), expected);
+}
+
+#[test]
+fn search_and_rotation_status_read_metadata_in_rounds() {
+    // Two denied detailed lists, two denied scans and a list precede the reads.
+    let expected = (22, 5 + 200);
+
+    let paths: Vec<_> = (0..200).map(|number| format!("s{number}")).collect();
+    let (world, client) = NAMES_ONLY.start(&paths).and_client(1);
+    world.run(client.set_owner(format!("{ROOT}s99"), "Payments")).unwrap();
+    world.forget();
+    let found = world.run(client.search(ROOT, "pay")).unwrap();
+    assert_eq!((found.uris.len(), found.is_complete), (1, true));
+    assert_eq!(cost(&world), expected);
+
+    world.forget();
+    assert_eq!(world.run(client.rotation_status(ROOT)).unwrap(), []);
+    assert_eq!(cost(&world), expected);
+}
+
+#[test]
+fn search_scans_more_than_fifty_small_folders() {
+    for (subfolders, scans) in [(49, 0), (50, 1)] {
+        let paths: Vec<_> = (0..subfolders).map(|number| format!("f{number}/db")).collect();
+        let (world, client) = Server { is_denied: |_| false, ..HEALTHY }.start(&paths).and_client(1);
+        assert_eq!(world.run(client.search(ROOT, "db")).unwrap().uris.len(), subfolders);
+        assert_eq!(world.targets().iter().filter(|target| target.contains("scan=true")).count(), scans);
+        assert!(world.seen().len() <= 2 * (subfolders + 1), "no more than listing every folder");
+    }
+}
+
+#[test]
+fn concurrent_searches_share_a_quarter_of_the_slots() {
+    for searches in [2, 13] {
+        let (world, client) = HEALTHY.start(&tree()).and_client(1);
+        let client = client.timeout(600 * SECOND);
+        let found = world.run_all((0..searches).map(|_| client.search(ROOT, "config")));
+        assert!(found.into_iter().all(|found| found.unwrap().uris.len() == 100));
+        assert_eq!(world.most_in_flight(), 12);
+    }
+}
+
+#[test]
+fn each_slow_round_halves_the_width() {
+    let world = Server { latency: |_| SECOND, ..HEALTHY }.start(&tree());
+    walk_tree(&world, 50);
+    assert_eq!(trips(&world)[..6], [1, 12, 6, 3, 1, 1], "the root's slow list alone changes nothing");
+
+    let world = Server { latency: |_| Duration::from_millis(999), ..HEALTHY }.start(&tree());
+    assert_eq!(walk_tree(&world, 50), (12, 15));
+}
+
+#[test]
+fn halved_width_lasts_for_all_phases_of_a_call() {
+    // The second round of detailed lists is slow, and then denied. Plain lists and reads of metadata follow.
+    const SERVER: Server = Server {
+        latency: |target| if target.contains("/detailed-metadata/") { SECOND } else { TRIP },
+        is_denied: |target| target.contains("scan=true") || target.contains("/detailed-metadata/"),
+    };
+    let widest_later_round = |world: &World| {
+        let mut later = world.seen();
+        later.retain(|seen| !seen.target.contains("/detailed-metadata"));
+        later.chunk_by(|one, next| one.at == next.at).map(<[_]>::len).max()
+    };
+    let (world, client) = SERVER.start(&tree()).and_client(1);
+    assert!(world.run(client.search(ROOT, "payments")).unwrap().is_complete);
+    assert_eq!(widest_later_round(&world), Some(6));
+
+    world.forget();
+    world.run(client.rotation_status(ROOT)).unwrap();
+    assert_eq!(trips(&world)[1], 12, "the next call starts at the full width");
+    assert_eq!(widest_later_round(&world), Some(6));
+}
+
+#[test]
+fn stall_starts_no_new_lists() {
+    const ONE_STALLS: Server =
+        Server { latency: |target| if target.contains("/svc0?") { 3600 * SECOND } else { TRIP }, ..HEALTHY };
+    const ALL_STALL: Server =
+        Server { latency: |target| if target.contains("/svc") { 3600 * SECOND } else { TRIP }, ..HEALTHY };
+    for server in [ONE_STALLS, ALL_STALL] {
+        let (world, client) = server.start(&tree()).and_client(1);
+        let client = client.timeout(600 * SECOND);
+        let error = world.run(client.walk(ROOT).unwrap().next(&client)).unwrap_err();
+        assert_eq!(error.code(), Code::DeadlineExceeded);
+        assert_eq!(BTreeSet::from_iter(world.targets()).len(), 1 + 12, "the root and one round");
+
+        world.forget();
+        assert_eq!(world.run(client.search(ROOT, "db")).unwrap_err().code(), Code::DeadlineExceeded);
+        assert_eq!(BTreeSet::from_iter(world.targets()).len(), 1 + 12, "the root and one round");
+    }
+}
+
+#[test]
+fn walk_lists_no_further_ahead_than_ten_thousand_names() {
+    const SIBLINGS: usize = 24;
+    const SECRETS: usize = 6000;
+    // Each large folder starts with a subfolder, which needs a round while the names behind it are waiting.
+    let world = World::new(|seen| match seen.target.split_once('?').unwrap().0 {
+        "/v1/secret/metadata" => keys(&Vec::from_iter((0..SIBLINGS).map(|number| format!("f{number:02}/")))),
+        path if path.ends_with("/a") => keys(&["db"]),
+        _ => {
+            let secrets = (0..SECRETS).map(|number| format!("s{number:04}"));
+            keys(&Vec::from_iter(std::iter::once("a/".to_owned()).chain(secrets)))
+        }
+    });
+    let (world, client) = world.and_client(1);
+    let paths = finish(&world, &client, client.walk(ROOT).unwrap());
+    assert_eq!(paths.len(), SIBLINGS * (SECRETS + 1));
+    assert!(paths.is_sorted());
+    // Only two subfolders are ever within reach, and the second dozen of siblings waits until the first is returned.
+    assert_eq!(trips(&world), [1, 12, 2, 2, 2, 2, 2, 2, 12, 2, 2, 2, 2, 2, 2]);
+}
+
+#[test]
+fn walk_has_no_request_in_flight_between_calls() {
+    let (world, client) = HEALTHY.start(&tree()).and_client(1);
+    let mut walk = client.walk(ROOT).unwrap();
+    assert!(world.seen().is_empty());
+    while world.run(walk.next(&client)).unwrap().is_some() {
+        assert!(world.seen().iter().all(|seen| seen.at + TRIP <= world.elapsed()), "every response has arrived");
+        // Longer than the timeout, which applies to each round.
+        world.pass(60);
+    }
+    assert_eq!(cost(&world), (15, FOLDERS));
+}
+
+#[test]
+fn walk_reports_a_folder_that_no_request_can_address() {
+    let (world, client) = World::new(|_| keys(&["../", "db"])).and_client(1);
+    let mut walk = client.walk(ROOT).unwrap();
+    assert_eq!(world.run(walk.next(&client)).unwrap().as_deref(), Some("db"));
+    assert_eq!((walk.gap(), world.seen().len()), (Some("../"), 1));
+}
+
+#[test]
+fn walk_lists_kv1() {
+    let world = World::new(|seen| match seen.target.as_str() {
+        "/v1/legacy/?list=true" => keys(&["a/", "b/", "c"]),
+        list if list.ends_with("?list=true") => keys(&["db"]),
+        _ => json(200, value!({"data": {"path": "legacy/", "type": "kv", "options": null}}).to_string()),
+    });
+    let world = world.with_mounts();
+    let client = world.client(World::settings(1).allowed_mounts(["openbao+kv1:legacy"]));
+    assert_eq!(finish(&world, &client, client.walk("openbao+kv1://legacy/").unwrap()), ["a/db", "b/db", "c"]);
+    assert_eq!(trips(&world), [1, 1, 2], "the mount's lookup, the root, and its subfolders");
+}
+
+#[test]
+fn walk_through_a_secrets_api_loses_no_page_after_an_error() {
+    let is_broken = Rc::new(Cell::new(true));
+    let world = World::new({
+        let is_broken = Rc::clone(&is_broken);
+        move |seen| {
+            let page =
+                |items: &[&str], complete: bool| json(200, value!({"items": items, "complete": complete}).to_string());
+            match seen.target.replace("%2F", "/") {
+                target if target.contains("/secret/a/") && target.contains("after=&") => page(&["one"], false),
+                target if target.contains("/secret/a/") => page(&["two"], true),
+                target if target.contains("/secret/b/") && is_broken.get() => errors(400, "broken"),
+                target if target.contains("/secret/b/") => page(&["db"], true),
+                _ => page(&["a/", "b/"], true),
+            }
+        }
+    });
+    let client = world.client(World::settings(1).secrets_api("https://api.example"));
+    let mut walk = client.walk(ROOT).unwrap();
+    world.run(walk.next(&client)).unwrap_err();
+    is_broken.set(false);
+    assert_eq!(finish(&world, &client, walk), ["a/one", "a/two", "b/db"]);
+    assert_eq!(trips(&world), [1, 2, 1, 1], "only the failed list is repeated");
+}
+
+#[test]
+fn scan_and_rotation_status_send_nothing_to_a_secrets_api() {
+    let world = World::new(|_| json(200, value!({"items": [], "complete": true}).to_string()));
+    let client = world.client(World::settings(1).secrets_api("https://api.example"));
+    assert_eq!(world.run(client.kv2_scan("secret", "")).unwrap_err().code(), Code::NotSupported);
+    assert_eq!(world.run(client.rotation_status(ROOT)).unwrap_err().code(), Code::NotSupported);
+    assert!(world.seen().is_empty());
+}
