@@ -18,7 +18,7 @@ use futures_util::TryStreamExt;
 
 use self::snapshot::Snapshot;
 use super::prompt;
-use crate::base::FOR_CHANGE;
+use crate::base::Freshness;
 use crate::connection::Target;
 use crate::error::{Error, FAILURE, NOT_FOUND, Result};
 use crate::transfer::{Location, Stages, batch};
@@ -88,6 +88,10 @@ impl<'a> Mode<'a> {
         Self { target, is_dry_run, is_confirmed }
     }
 
+    fn freshness(self) -> Freshness {
+        Freshness::for_plan(self.is_dry_run)
+    }
+
     fn asks(self) -> bool {
         !self.is_dry_run && !self.is_confirmed
     }
@@ -127,17 +131,19 @@ impl<'a> Mode<'a> {
 struct Folder<'a> {
     client: &'a Client,
     prefix: SecretPrefix,
+    /// How its secrets are read.
+    freshness: Freshness,
 }
 
 impl<'a> Folder<'a> {
-    fn parse(client: &'a Client, text: &str) -> Result<Self> {
+    fn parse(client: &'a Client, text: &str, mode: Mode<'_>) -> Result<Self> {
         require_direct(client, "-r")?;
         let Location::Folder(prefix) = Location::parse(client, text)? else {
             let advice = "to migrate a KVv1 folder, pipe `baokit export` into `baokit import --format json`";
             return Err(Error::usage(format!("{}: -r needs KVv2: {advice}", Code::UnsupportedEngine)));
         };
         let prefix = client.settings().tenant().admit_prefix(prefix)?.prefix().clone();
-        Ok(Self { client, prefix })
+        Ok(Self { client, prefix, freshness: mode.freshness() })
     }
 
     /// Returns the URI, which ends in a slash.
@@ -172,10 +178,10 @@ impl<'a> Folder<'a> {
         Ok(snapshots)
     }
 
-    /// Reads the metadata of every secret from the leader.
+    /// Reads the metadata of every secret: from the leader, except in a dry run.
     async fn snapshots(&self) -> Result<Vec<Snapshot<'a>>> {
         let uris = self.list().await?;
-        let reads = uris.into_iter().map(|uri| Snapshot::read(self.client, uri, FOR_CHANGE));
+        let reads = uris.into_iter().map(|uri| Snapshot::read(self.client, uri, self.freshness));
         Ok(batch::read("Reading", reads).await?.into_iter().flatten().collect())
     }
 

@@ -11,7 +11,7 @@ use crate::output::note;
 use crate::transfer::batch;
 
 pub async fn delete(client: &Client, uri: &str, mode: Mode<'_>) -> Result<()> {
-    let folder = Folder::parse(client, uri)?;
+    let folder = Folder::parse(client, uri, mode)?;
     folder.reject_mount("delete")?;
     let secrets = folder.plan().await?;
     reject_rotations(&secrets).await?;
@@ -35,7 +35,7 @@ pub async fn delete(client: &Client, uri: &str, mode: Mode<'_>) -> Result<()> {
 
 /// Restores the secrets that were deleted at most `within` ago. An earlier deletion may be that of a leaked value.
 pub async fn undelete(client: &Client, uri: &str, within: Duration, mode: Mode<'_>) -> Result<()> {
-    let folder = Folder::parse(client, uri)?;
+    let folder = Folder::parse(client, uri, mode)?;
     let (live, others) = split_live(folder.plan().await?).await?;
     let mut restorable = Vec::new();
     let mut plan = String::new();

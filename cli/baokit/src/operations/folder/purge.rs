@@ -1,9 +1,10 @@
 //! `destroy --all`: permanently removes a secret, or a folder's secrets, with all versions and metadata.
 
-use baokit::{Client, Code, ReadOptions, Rotation};
+use baokit::{Client, Code, Rotation};
 
 use super::snapshot::{Snapshot, is_readable};
 use super::{Folder, Mode, count, reject_rotations, require_direct, require_none, split_live};
+use crate::base::Freshness;
 use crate::error::Result;
 use crate::operations::parse_whole;
 use crate::output::note;
@@ -12,12 +13,13 @@ use crate::transfer::batch;
 pub async fn secret(client: &Client, uri: &str, mode: Mode<'_>) -> Result<()> {
     require_direct(client, "--all")?;
     let uri = parse_whole(client, uri, "destroy --all")?;
-    let Some(secret) = Snapshot::read(client, uri.clone(), ReadOptions::new().strong()).await? else {
+    let freshness = mode.freshness().strengthened();
+    let Some(secret) = Snapshot::read(client, uri.clone(), freshness).await? else {
         let error = baokit::Error::new(Code::SecretNotFound).about(uri.to_string());
         return Err(error.with_advice("check the path; for a folder, end it with a slash and add -r").into());
     };
     secret.reject_rotation().await?;
-    if let Some(stage) = find_stage(client, &secret).await? {
+    if let Some(stage) = find_stage(client, &secret, freshness).await? {
         stage.reject_rotation().await?;
         reject_stage(&stage)?;
     }
@@ -31,7 +33,7 @@ pub async fn secret(client: &Client, uri: &str, mode: Mode<'_>) -> Result<()> {
 }
 
 pub async fn folder(client: &Client, uri: &str, mode: Mode<'_>) -> Result<()> {
-    let folder = Folder::parse(client, uri)?;
+    let folder = Folder::parse(client, uri, mode)?;
     folder.reject_mount("destroy --all")?;
     let secrets = folder.plan().await?;
     reject_rotations(&secrets).await?;
@@ -53,9 +55,13 @@ pub async fn folder(client: &Client, uri: &str, mode: Mode<'_>) -> Result<()> {
     Ok(())
 }
 
-async fn find_stage<'a>(client: &'a Client, secret: &Snapshot<'_>) -> Result<Option<Snapshot<'a>>> {
+async fn find_stage<'a>(
+    client: &'a Client,
+    secret: &Snapshot<'_>,
+    freshness: Freshness,
+) -> Result<Option<Snapshot<'a>>> {
     let Some(uri) = Rotation::stage_of(&secret.uri) else { return Ok(None) };
-    match Snapshot::read(client, uri, ReadOptions::new().strong()).await {
+    match Snapshot::read(client, uri, freshness).await {
         // A policy for the exact path doesn't cover the stage, and only a rotation with a target needs one.
         Err(error) if error.is_denial() && !Rotation::has_target(secret.metadata.custom_metadata(), None) => Ok(None),
         result => result,

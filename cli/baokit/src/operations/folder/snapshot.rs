@@ -2,23 +2,26 @@
 
 use std::time::SystemTime;
 
-use baokit::{Client, Code, Family, Kv2, Metadata, ReadOptions, Rotation, SecretUri, Version};
+use baokit::{Client, Code, Family, Kv2, Metadata, Rotation, SecretUri, Version};
 
+use crate::base::Freshness;
 use crate::error::{Error, FAILURE, Result, is_missing};
 
 pub struct Snapshot<'a> {
     client: &'a Client,
     pub uri: SecretUri,
     pub metadata: Metadata,
+    /// How the metadata was read.
+    freshness: Freshness,
 }
 
 impl<'a> Snapshot<'a> {
     /// Returns `None` if the secret has no metadata.
-    pub async fn read(client: &'a Client, uri: SecretUri, options: ReadOptions) -> Result<Option<Self>> {
+    pub async fn read(client: &'a Client, uri: SecretUri, freshness: Freshness) -> Result<Option<Self>> {
         // Only the tenant guard knows where a mount such as `team/kv` ends.
         let uri = client.settings().tenant().admit(uri)?.uri().clone();
-        match client.metadata_with(uri.as_str(), options).await {
-            Ok(metadata) => Ok(Some(Self { client, uri, metadata })),
+        match client.metadata_with(uri.as_str(), freshness.options()).await {
+            Ok(metadata) => Ok(Some(Self { client, uri, metadata, freshness })),
             Err(error) if error.code() == Code::SecretNotFound => Ok(None),
             Err(error) => Err(error.into()),
         }
@@ -52,7 +55,7 @@ impl<'a> Snapshot<'a> {
             return Ok(true);
         }
         // A deletion time in the future is an expiry, or a recent deletion by a server whose clock is ahead of ours.
-        match self.client.read_uri(&self.uri, ReadOptions::new().strong()).await {
+        match self.client.read_uri(&self.uri, self.freshness.strengthened().options()).await {
             Ok(_) => Ok(true),
             Err(error) if is_missing(&error) => Ok(false),
             Err(error) if error.code().family() == Family::Policy => Ok(true),
@@ -114,7 +117,7 @@ impl<'a> Snapshot<'a> {
 
     /// Fails if the secret was written, deleted, recreated or reconfigured since it was read.
     pub async fn recheck(&self) -> Result<()> {
-        let current = Self::read(self.client, self.uri.clone(), ReadOptions::new().strong()).await?;
+        let current = Self::read(self.client, self.uri.clone(), Freshness::Strong).await?;
         if current.is_some_and(|current| current.metadata == self.metadata) {
             Ok(())
         } else {
@@ -133,8 +136,8 @@ impl<'a> Snapshot<'a> {
 }
 
 /// Returns `true` if the secret exists, and its newest version can be read.
-pub async fn is_live(client: &Client, uri: &SecretUri, options: ReadOptions) -> Result<bool> {
-    match Snapshot::read(client, uri.clone(), options).await? {
+pub async fn is_live(client: &Client, uri: &SecretUri, freshness: Freshness) -> Result<bool> {
+    match Snapshot::read(client, uri.clone(), freshness).await? {
         Some(secret) => secret.is_live().await,
         None => Ok(false),
     }
