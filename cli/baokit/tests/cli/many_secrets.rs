@@ -29,7 +29,7 @@ fn search_by_owner_and_rotations_are_complete() {
     let count = std::env::var("BAOKIT_TEST_SECRETS").map_or(5000, |count| count.parse().unwrap());
     let real = Real::new();
     fill(&real, count);
-    let token = create_token(&real, POLICY);
+    let token = real.token(POLICY);
     for arguments in COMMANDS {
         let before = requests(&real);
         let mut command = real.fixture.program("python3");
@@ -43,7 +43,7 @@ fn search_by_owner_and_rotations_are_complete() {
     }
 
     let narrow: Vec<_> = POLICY.lines().filter(|line| !line.contains("detailed-metadata")).collect();
-    let token = create_token(&real, &narrow.join("\n"));
+    let token = real.token(&narrow.join("\n"));
     for (arguments, code) in COMMANDS.into_iter().zip([1, 2]) {
         let output = real.command(arguments).env("BAO_TOKEN", &token).output().unwrap();
         let error = String::from_utf8_lossy(&output.stderr);
@@ -70,8 +70,8 @@ fn default_timeout_applies_to_each_page() {
     let proxy = Proxy::start(&real);
     (0..64).for_each(|index| real.put(&format!("app/{index}"), json!({})));
     real.post("secret/metadata/app/9", json!({"custom_metadata": {"owner": "payments"}}));
-    // Without detailed lists, the search reads one secret's metadata after another.
-    let token = create_token(&real, r#"path "secret/metadata/app/*" { capabilities = ["read", "list"] }"#);
+    // Without detailed lists, the search reads each secret's metadata, and the proxy forwards one at a time.
+    let token = real.token(r#"path "secret/metadata/app/*" { capabilities = ["read", "list"] }"#);
     let delay = |_, _: &str| thread::sleep(Duration::from_millis(500));
     proxy.reset(Hook::Before(Box::new(delay)));
     let mut command = proxy.carry(real.command(&["search", "secret/app/", "payments"]));
@@ -88,11 +88,6 @@ fn fill(real: &Real, count: usize) {
             real.post(&format!("secret/metadata/{path}"), json!({"custom_metadata": custom}));
         }
     }
-}
-
-fn create_token(real: &Real, policy: &str) -> String {
-    real.post("sys/policies/acl/app", json!({"policy": policy}));
-    real.post("auth/token/create", json!({"policies": ["app"]}))["auth"]["client_token"].as_str().unwrap().to_owned()
 }
 
 /// Returns how many requests the server has handled, by its own count.

@@ -150,6 +150,13 @@ impl Real {
         api(self.server.address(), "POST", path, body)
     }
 
+    /// Stores `policy` under the name `app`, and returns a token that has it.
+    pub fn token(&self, policy: &str) -> String {
+        self.post("sys/policies/acl/app", json!({"policy": policy}));
+        let created = self.post("auth/token/create", json!({"policies": ["app"]}));
+        created["auth"]["client_token"].as_str().unwrap().to_owned()
+    }
+
     /// Writes the secret `secret/{path}`.
     pub fn put(&self, path: &str, data: Value) {
         self.post(&format!("secret/data/{path}"), json!({"data": data}));
