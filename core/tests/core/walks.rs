@@ -203,6 +203,15 @@ fn each_slow_round_halves_the_width() {
 }
 
 #[test]
+fn slow_round_of_two_lists_halves_the_width_only_once() {
+    let paths = ["dev", "prod"].map(|stage| (0..30).map(move |service| format!("{stage}/svc{service}/config")));
+    let server = Server { latency: |target| if target.contains("/dev?") { SECOND } else { TRIP }, ..HEALTHY };
+    let (world, client) = server.start(&paths.into_iter().flatten().collect::<Vec<_>>()).and_client(1);
+    assert_eq!(finish(&world, &client, client.walk(ROOT).unwrap()).len(), 60);
+    assert_eq!(trips(&world)[..4], [1, 2, 6, 6]);
+}
+
+#[test]
 fn halved_width_lasts_for_all_phases_of_a_call() {
     // The second round of detailed lists is slow, and then denied. Plain lists and reads of metadata follow.
     const SERVER: Server = Server {
