@@ -49,8 +49,8 @@ pub struct Reference<'a> {
 #[must_use]
 pub fn classify(text: &str) -> Kind<'_> {
     // A title such as "OpenBao+Traefik in compose" only starts like a reference.
-    let starts_with_uri = || text.split_whitespace().next().is_some_and(|word| word.contains("://"));
-    match Reference::parse(text).filter(|_| starts_with_uri() || is_one_word(text)) {
+    let starts_with_uri = |text: &str| text.split_whitespace().next().is_some_and(|word| word.contains("://"));
+    match Reference::parse(text).filter(|reference| starts_with_uri(reference.uri) || is_one_word(reference.uri)) {
         Some(reference) => Kind::Reference(reference),
         None if placeholders(text).next().is_some() => Kind::Placeholder,
         None => find_mistake(text).map_or(Kind::Text, Kind::Mistake),

@@ -158,6 +158,8 @@ fn check_word(text: &str) -> Option<Mistake> {
                 ..Mistake::possible(format!("write openbao+{engine}://… instead of {scheme}://…"))
             })
         }
+        // `prefixopenbao+kv2://` is a correct URI after other text.
+        (provider, _) if provider.ends_with("openbao") || provider.ends_with("hashicorp") => None,
         // A misspelt or missing provider. Other tools may have engines such as `database`, but not these.
         (_, engine @ ("kv1" | "kv2")) | (engine @ ("kv1" | "kv2"), "kv") if is_uri => {
             Some(Mistake::certain(format!("write openbao+{engine}://… instead of {scheme}://…")))
