@@ -86,27 +86,29 @@ fn search_succeeds_under_a_quota() {
 /// Asserts that the command that `prepare` returns takes at most 1.5 times `goal` trips. Returns its output.
 ///
 /// If the machine is so busy that the command has to slow down, only its success counts. Core's tests have the exact
-/// trips, on a virtual clock.
+/// trips of the walk itself, on a virtual clock.
 fn assert_trips(goal: usize, prepare: fn(&Real) -> Command) -> String {
     let mut counts = Vec::new();
+    let mut output = String::new();
     for _ in 0..ATTEMPTS {
         let real = Real::new();
         fill(&real, "app");
         let proxy = Proxy::with_delay(&real, DELAY);
         let command = proxy.carry(prepare(&real));
         let name = command.get_args().next().unwrap().to_string_lossy().into_owned();
-        let output = run(command);
+        output = run(command);
         println!("{name}: {} trips (goal {goal}), {} requests", proxy.trips(), proxy.count());
         if proxy.trips() <= goal * 3 / 2 {
             return output;
         }
         if proxy.slowest_trip() >= SLOW_TRIP {
             println!("{name}: not compared, because a trip took {:.1?}", proxy.slowest_trip());
-            return output;
+        } else {
+            counts.push(proxy.trips());
         }
-        counts.push(proxy.trips());
     }
-    panic!("{counts:?} trips, but the goal is {goal}");
+    assert!(counts.len() < ATTEMPTS, "{counts:?} trips, but the goal is {goal}");
+    output
 }
 
 /// Writes `svcN/{dev,prod}/config` for 50 services below `folder`.
