@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
 use std::cell::Cell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -11,7 +11,9 @@ use baokit_core::{Client, Code, Walk};
 use baokit_devserver::model::Model;
 use serde_json::json as value;
 
-use crate::scenario::{CANARY_TOKEN, Reply, SECOND, World, errors, json, leader_status, modelled, permission_denied};
+use crate::scenario::{
+    CANARY_TOKEN, Reply, SECOND, World, errors, json, leader_status, modelled, permission_denied, retry_after,
+};
 
 const ROOT: &str = "openbao+kv2://secret/";
 const TRIP: Duration = Duration::from_millis(100);
@@ -42,11 +44,28 @@ const NAMES_ONLY: Server =
 impl Server {
     /// Starts the server with secrets at `paths`.
     fn start(self, paths: &[String]) -> World {
+        self.start_with_quota(paths, usize::MAX)
+    }
+
+    /// Like `start`, but the server rejects all lists after the first `rate` of each second.
+    fn start_with_quota(self, paths: &[String], rate: usize) -> World {
         let mut model = Model::new(1, CANARY_TOKEN);
+        let mut requests_by_second = BTreeMap::<u64, usize>::new();
         let world = World::slow(move |seen| {
             let target = seen.target.as_str();
-            let latency = if target.contains("/data/") { Duration::ZERO } else { (self.latency)(target) };
-            (latency, if (self.is_denied)(target) { permission_denied() } else { modelled(&mut model, seen) })
+            if target.contains("/data/") {
+                return (Duration::ZERO, modelled(&mut model, seen));
+            }
+            let requests = requests_by_second.entry(seen.at.as_secs()).or_default();
+            *requests += 1;
+            let reply = if *requests > rate {
+                retry_after(errors(429, "rate limit quota exceeded"), "1")
+            } else if (self.is_denied)(target) {
+                permission_denied()
+            } else {
+                modelled(&mut model, seen)
+            };
+            ((self.latency)(target), reply)
         });
         let (world, client) = world.with_status(leader_status).and_client(1);
         for path in paths {
@@ -179,6 +198,29 @@ fn search_scans_more_than_fifty_small_folders() {
         assert_eq!(world.targets().iter().filter(|target| target.contains("scan=true")).count(), scans);
         assert!(world.seen().len() <= 2 * (subfolders + 1), "no more than listing every folder");
     }
+}
+
+#[test]
+fn search_decides_on_a_scan_after_one_round() {
+    let small_folders: Vec<_> = (0..200).map(|number| format!("f{number}/db")).collect();
+    let service = |service| (0..60).map(move |number| format!("svc{service}/prod/db{number}"));
+    let large_subfolders: Vec<_> = (0..60).flat_map(service).collect();
+    for paths in [small_folders, large_subfolders] {
+        let (world, client) = Server { is_denied: |_| false, ..HEALTHY }.start(&paths).and_client(1);
+        assert_eq!(world.run(client.search(ROOT, "db")).unwrap().uris.len(), paths.len());
+        assert_eq!(cost(&world), (5, 2 * (1 + 12) + 1), "two requests for each folder of the sample, and the scan");
+    }
+}
+
+#[test]
+fn search_and_walk_succeed_under_a_quota_of_twenty_requests_a_second() {
+    let (world, client) = HEALTHY.start_with_quota(&tree(), 20).and_client(1);
+    let found = world.run(client.search(ROOT, "prod")).unwrap();
+    assert_eq!((found.uris.len(), found.is_complete), (50, true));
+    let rejected = world.seen().len() - (2 * FOLDERS + 1);
+    assert!((1..=40).contains(&rejected), "{rejected} requests exceeded the quota");
+
+    assert_eq!(finish(&world, &client, client.walk(ROOT).unwrap()), tree());
 }
 
 #[test]
