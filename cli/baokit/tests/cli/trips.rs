@@ -2,13 +2,14 @@
 //!
 //! `--nocapture` prints the figures.
 
-use std::process::Command;
+use std::process::{Command, Stdio};
+use std::thread;
 use std::time::Duration;
 
 use serde_json::json;
 
 use crate::proxy::Proxy;
-use crate::support::{Outcome, Real};
+use crate::support::{Fixture, Outcome, Real};
 
 const POLICY: &str = include_str!("../../../../examples/deploy/policy.hcl");
 const DELAY: Duration = Duration::from_millis(100);
@@ -81,6 +82,22 @@ fn export_succeeds_under_a_quota() {
 fn search_succeeds_under_a_quota() {
     let real = with_quota();
     assert_eq!(run(as_application(&real, &["search", "secret/app/", "prod"])).lines().count(), 50);
+}
+
+#[test]
+fn export_waits_for_a_reader_that_is_slower_than_the_timeout() {
+    let fixture = Fixture::new();
+    // The output is several times as large as a pipe's buffer.
+    for service in 0..100 {
+        fixture.put(&format!("app/svc{service}/config"), json!({"certificate": "x".repeat(4000)}));
+    }
+    let mut command = fixture.command(&["export", "secret/app/"]);
+    let child = command.env("OPENBAO_TIMEOUT", "5").stdout(Stdio::piped()).spawn().unwrap();
+    thread::sleep(Duration::from_secs(7));
+
+    let output = child.wait_with_output().unwrap();
+    assert!(output.status.success());
+    assert_eq!(String::from_utf8(output.stdout).unwrap().matches("/config").count(), 100);
 }
 
 /// Asserts that the command that `prepare` returns takes at most 1.5 times `goal` trips. Returns its output.
