@@ -98,6 +98,8 @@ def files() -> Iterator[tuple[str, str]]:
         blocks["login"] = login_table(figures["login"])
     if "distant" in figures:
         blocks["distant"] = distant_table(figures["distant"])
+    if "tree" in figures:
+        blocks["tree"] = tree_table(figures["tree"])
     if "rotation" in figures:
         blocks["rotation"] = rotation_table(figures["rotation"])
     if "crudservice" in figures:
@@ -198,6 +200,11 @@ def distant_table(clients: dict[str, Any]) -> str:
     return _table([("client", "new client", "connected client", "connections"), *rows])
 
 
+def tree_table(clients: dict[str, Any]) -> str:
+    rows = [(client, f"{cell['time'] / 1e6:.1f} s", cell["requests"]) for client, cell in clients.items()]
+    return _table([("client", "time", "requests"), *rows])
+
+
 def _footprint(languages: dict[str, Any], sizes: dict[str, Any]) -> str:
     def size(language: str, client: str) -> str:
         return f"{sizes[language][client] / 2**20:.1f} MiB" if client in sizes[language] else "the same"
@@ -267,11 +274,12 @@ def _module(figures: dict[str, Any]) -> str:
 
 def _headline(figures: dict[str, Any]) -> str:
     def row(language: str, peer: str) -> list[str]:
-        workloads = figures["groups"][language]["workloads"]
-        ratios = (workloads[title][peer]["ratio"] for title in HEADLINE)
-        return [language, peer, *("about equal" if _is_noise(language, ratio) else f"{ratio:.2f}" for ratio in ratios)]
+        read, start = (figures["groups"][language]["workloads"][title] for title in HEADLINE)
+        ratios = (read[peer]["cpu_ratio"], start[peer]["ratio"])
+        read_ratio, start_ratio = ("about equal" if _is_noise(language, ratio) else f"{ratio:.2f}" for ratio in ratios)
+        return [language, peer, f"{_time(read['baokit'], 'cpu')} ({read_ratio})", start_ratio]
 
-    table = _table([("baokit in", "compared with", *HEADLINE), *(row(*it) for it in HEADLINE_PEERS)])
+    table = _table([("baokit in", "compared with", "CPU time of a read", HEADLINE[1]), *(row(*it) for it in HEADLINE_PEERS)])
     return f"{table}\n\n{_module(figures)} [Performance](docs/performance.md) has more figures, and the method."
 
 

@@ -12,6 +12,7 @@ from .login import PATHS, write_secrets
 from .processes import started
 
 ROUND_TRIP = 0.1
+LINK = shaping.Shape(setup=ROUND_TRIP, latency=ROUND_TRIP / 2)
 ROUNDS = 6
 # The arguments of distant.mjs, by the title of their row.
 CLIENTS = {
@@ -28,7 +29,7 @@ def measure(*, is_smoke_test: bool) -> dict[str, dict[str, float]]:
     with cluster.running() as nodes:
         write_secrets(nodes)
         host, port = nodes.with_token.url.rsplit(":", 1)
-        with shaping.proxy(int(port), shaping.Shape(setup=ROUND_TRIP, latency=ROUND_TRIP / 2)) as distant_port:
+        with shaping.proxy(int(port), LINK) as distant_port:
             server = replace(nodes.with_token, url=f"{host}:{distant_port}")
             for _ in range(1 if is_smoke_test else ROUNDS):
                 for client, arguments in CLIENTS.items():

@@ -30,6 +30,7 @@ from . import (
     rounds,
     sizes,
     summary,
+    tree,
     workloads,
 )
 
@@ -39,7 +40,7 @@ if TYPE_CHECKING:
 GROUPS = [group.name for group in groups.ALL]
 WORKLOADS = [workload.name for workload in workloads.CLIENT + workloads.API]
 # The parts that aren't a group of clients on the stub.
-OTHERS = ["failover", "login", "distant", "rotation", "crudservice", "sizes", "cluster"]
+OTHERS = ["failover", "login", "distant", "tree", "rotation", "crudservice", "sizes", "cluster"]
 # A connection per lane, for each client in a group.
 OPEN_FILES = 4096
 # Some of the figures, in the format of figures.json.
@@ -107,6 +108,7 @@ def _parts(names: list[str], *, is_smoke_test: bool) -> list[Part]:
         Part(
             "distant", [builds.javascript, builds.cluster], partial(on_cluster, "distant", distant.measure, figures.distant_table)
         ),
+        Part("tree", [builds.python, builds.cluster], partial(on_cluster, "tree", tree.measure, figures.tree_table)),
         Part(
             "rotation", [builds.python, builds.cluster], partial(on_cluster, "rotation", rotation.measure, figures.rotation_table)
         ),

@@ -11,4 +11,14 @@ audit = logging.getLogger("baokit.audit")
 audit.setLevel(logging.INFO)
 audit.addHandler(logging.FileHandler(os.environ["AUDIT_LOG"]))
 # The load pauses for the other applications' turns, and must keep its connections meanwhile.
-uvicorn.run(f"{module}:app", host="127.0.0.1", port=int(port), log_level="error", timeout_keep_alive=600)
+keep_alive = 600
+# uvicorn[standard] would choose this loop and parser anyway. With their names, it fails if they are missing.
+uvicorn.run(
+    f"{module}:app",
+    host="127.0.0.1",
+    port=int(port),
+    loop="uvloop",
+    http="httptools",
+    log_level="error",
+    timeout_keep_alive=keep_alive,
+)
