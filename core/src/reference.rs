@@ -17,10 +17,10 @@ mod setting;
 
 pub use self::mistake::{Mistake, find_broken, find_broken_placeholder, find_missing_scheme, find_mistake};
 pub use self::setting::{classify_setting, is_evident, missing_key_error, reject_unexpanded};
+use crate::config::parse::without_mark;
 use crate::uri::{Engine, MAX_LENGTH};
 
 const OPTIONAL_PREFIX: &str = "optional:";
-const BYTE_ORDER_MARK: char = '\u{feff}';
 const MAX_SCHEME_LEN: usize = "hashicorp+database".len();
 
 /// What a string is.
@@ -110,7 +110,7 @@ impl<'a> Reference<'a> {
     /// Strips a byte-order mark and the prefix `optional:` from `text`, without checking that the rest is a URI.
     #[must_use]
     pub fn split(text: &'a str) -> Self {
-        let text = text.strip_prefix(BYTE_ORDER_MARK).unwrap_or(text);
+        let text = without_mark(text);
         let uri = text.strip_prefix(OPTIONAL_PREFIX);
         Self { uri: uri.unwrap_or(text), is_optional: uri.is_some() }
     }

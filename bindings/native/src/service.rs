@@ -23,6 +23,9 @@ mod server;
 mod signatures;
 mod sinks;
 #[cfg(not(target_family = "wasm"))]
+#[doc(hidden)]
+pub mod text;
+#[cfg(not(target_family = "wasm"))]
 mod validation;
 #[cfg(not(target_family = "wasm"))]
 mod yaml;

@@ -3,12 +3,15 @@
 mod files;
 mod verifier;
 
+use std::fs::{self, File};
+use std::io;
 use std::path::Path;
 use std::sync::Arc;
-use std::{fs, io};
 
+use baokit_core::config::parse::without_mark;
 use baokit_core::config::{ClientCertificate, Pem, Tls, credential_file_name};
 use baokit_core::{Code, Error, Result};
+use baokit_os::{open_regular, read_without_mark};
 use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
@@ -21,8 +24,10 @@ use zeroize::Zeroizing;
 pub(crate) use self::files::Reloading;
 use self::verifier::{ServerVerifier, TrustRoots};
 
-/// Size limit for each file in a CA directory, about four times a full system CA bundle.
-const MAX_FILE: u64 = 1024 * 1024;
+/// Size limit for a PEM file. A full system CA bundle has about 250 kB.
+const MAX_FILE: usize = 16 * 1024 * 1024;
+/// Larger files in a CA directory are skipped.
+const MAX_FILE_IN_DIRECTORY: usize = 1024 * 1024;
 
 /// PEM data, and the setting or file to name in errors. Zeroized on drop, since it may contain a key.
 struct PemText {
@@ -43,11 +48,11 @@ impl PemText {
 
     fn load(setting: &str, pem: &Pem, name_file: fn(&str, &str) -> String) -> Result<Self> {
         let (origin, text) = match pem {
-            Pem::Text(text) => (setting.to_owned(), Ok(text.expose_secret().as_bytes().to_vec())),
+            Pem::Text(text) => (setting.to_owned(), Ok(Zeroizing::new(without_mark(text.expose_secret()).into()))),
             Pem::File(path) => (name_file(setting, path), read(Path::new(path))),
         };
         match text {
-            Ok(text) => Ok(Self { origin, text: without_bom(Zeroizing::new(text)) }),
+            Ok(text) => Ok(Self { origin, text }),
             Err(error) => Err(Error::new(Code::InvalidSetting).about(origin).because(error.to_string())),
         }
     }
@@ -79,16 +84,16 @@ impl PemText {
     }
 }
 
-fn read(path: &Path) -> io::Result<Vec<u8>> {
+/// Reads a PEM file, or the CA certificates in a directory. A byte-order mark would make the parser skip the first block.
+pub(crate) fn read(path: &Path) -> io::Result<Zeroizing<Vec<u8>>> {
     if !path.is_dir() {
-        return fs::read(path);
+        return read_without_mark(File::open(path)?, MAX_FILE);
     }
-    let mut all = Vec::new();
+    let mut all = Zeroizing::new(Vec::new());
     for entry in fs::read_dir(path)? {
-        let path = entry?.path();
         // Follow symlinks, and skip files that aren't CA certificates, such as keys or scripts.
-        if fs::metadata(&path).is_ok_and(|file| file.is_file() && file.len() <= MAX_FILE)
-            && let Ok(text) = fs::read(&path).map(Zeroizing::new).map(without_bom)
+        let text = open_regular(entry?.path()).and_then(|file| read_without_mark(file, MAX_FILE_IN_DIRECTORY));
+        if let Ok(text) = text
             && has_only_ca_certificates(&text)
         {
             all.extend_from_slice(&text);
@@ -96,15 +101,6 @@ fn read(path: &Path) -> io::Result<Vec<u8>> {
         }
     }
     Ok(all)
-}
-
-/// Strips a byte-order mark, which would make the PEM parser skip the first block.
-pub(crate) fn without_bom(mut pem: Zeroizing<Vec<u8>>) -> Zeroizing<Vec<u8>> {
-    let mark = "\u{feff}".as_bytes();
-    if pem.starts_with(mark) {
-        pem.drain(..mark.len());
-    }
-    pem
 }
 
 fn has_only_ca_certificates(text: &[u8]) -> bool {

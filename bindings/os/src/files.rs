@@ -1,22 +1,29 @@
-//! Reads files that contain secrets, without leaving copies in memory.
+//! Reads files and pipes up to a limit, without leaving copies in memory.
 
 use std::fs::{self, File};
-use std::io::{self, Read};
+use std::io::{self, ErrorKind, Read};
 use std::path::Path;
 
 use baokit_core::config::MAX_CREDENTIAL;
+use baokit_core::config::parse::BYTE_ORDER_MARK;
 use baokit_core::http::{Failure, FailureKind};
 use secrecy::SecretString;
-use zeroize::{Zeroize, Zeroizing};
+use zeroize::Zeroizing;
+
+/// The size of the first buffer, which holds most credentials and certificates.
+const FIRST_BUFFER: usize = 8 * 1024;
+const MIB: usize = 1024 * 1024;
 
 /// Reads a credential from a file.
 ///
 /// # Errors
 /// [`FailureKind::Caller`], with a reason that never quotes the file.
 pub fn read_credential(path: &str) -> Result<SecretString, Failure> {
-    let too_long = || format!("it is longer than {MAX_CREDENTIAL} bytes");
-    let text = open_regular(path).and_then(|file| read_text(file, MAX_CREDENTIAL + "\r\n".len(), too_long));
-    text.map(|text| text.as_str().into()).map_err(|error| Failure::new(FailureKind::Caller, error.to_string()))
+    let text = open_regular(path).and_then(|file| read_text(file, MAX_CREDENTIAL + "\r\n".len()));
+    text.map(|text| text.as_str().into()).map_err(|error| {
+        let error = if error.kind() == ErrorKind::FileTooLarge { too_long(MAX_CREDENTIAL) } else { error };
+        Failure::new(FailureKind::Caller, error.to_string())
+    })
 }
 
 /// Opens a regular file. Rejects other file types: a pipe, for example, could block the thread forever.
@@ -27,19 +34,45 @@ pub fn open_regular(path: impl AsRef<Path>) -> io::Result<File> {
     File::open(path)
 }
 
-/// Reads a UTF-8 file of up to `most` bytes into one zeroizing buffer. `too_long` builds the error for a larger file.
-pub fn read_text(file: File, most: usize, too_long: impl Fn() -> String) -> io::Result<Zeroizing<String>> {
-    // Reserve two extra bytes: one to detect an oversized file, and one to prevent a reallocation, which would leave a
-    // copy of the content behind.
-    let mut bytes = Zeroizing::new(Vec::with_capacity(most + 2));
-    file.take(most as u64 + 1).read_to_end(&mut bytes)?;
-    if bytes.len() > most {
-        return Err(io::Error::other(too_long()));
+/// Reads UTF-8 text like [`read_without_mark`]. A NUL is an error, because it is a sign of another encoding.
+pub fn read_text(source: impl Read, limit: usize) -> io::Result<Zeroizing<String>> {
+    let bytes = read_without_mark(source, limit)?;
+    match str::from_utf8(&bytes) {
+        Ok(text) if !text.contains('\0') => Ok(Zeroizing::new(text.to_owned())),
+        _ => Err(io::Error::new(ErrorKind::InvalidData, "it isn't UTF-8 text; save it as UTF-8, without NUL bytes")),
     }
-    String::from_utf8(std::mem::take(&mut *bytes)).map(Zeroizing::new).map_err(|error| {
-        let mut bytes = error.into_bytes();
-        let is_utf16 = bytes.starts_with(&[0xFF, 0xFE]) || bytes.starts_with(&[0xFE, 0xFF]);
-        bytes.zeroize();
-        io::Error::other(if is_utf16 { "it is UTF-16; save it as UTF-8" } else { "it isn't UTF-8" })
-    })
+}
+
+/// Like [`read_bytes`], but removes a leading UTF-8 byte-order mark.
+pub fn read_without_mark(source: impl Read, limit: usize) -> io::Result<Zeroizing<Vec<u8>>> {
+    let mut bytes = read_bytes(source, limit)?;
+    if bytes.starts_with(BYTE_ORDER_MARK.as_bytes()) {
+        bytes.drain(..BYTE_ORDER_MARK.len());
+    }
+    Ok(bytes)
+}
+
+/// Reads a file or a pipe to its end.
+///
+/// # Errors
+/// [`ErrorKind::FileTooLarge`] as soon as there are more than `limit` bytes.
+pub fn read_bytes(mut source: impl Read, limit: usize) -> io::Result<Zeroizing<Vec<u8>>> {
+    let mut bytes = Zeroizing::new(Vec::new());
+    while bytes.len() <= limit {
+        let size = (8 * bytes.len()).max(FIRST_BUFFER).min(limit + 1);
+        // A `Vec` that grows by itself leaves its old buffer unwiped. The spare byte keeps `read_to_end` from growing it.
+        let mut larger = Zeroizing::new(Vec::with_capacity(size + 1));
+        larger.extend_from_slice(&bytes);
+        source.by_ref().take((size - bytes.len()) as u64).read_to_end(&mut larger)?;
+        if larger.len() < size {
+            return Ok(larger);
+        }
+        bytes = larger;
+    }
+    Err(too_long(limit))
+}
+
+fn too_long(limit: usize) -> io::Error {
+    let size = if limit.is_multiple_of(MIB) { format!("{} MiB", limit / MIB) } else { format!("{limit} bytes") };
+    io::Error::new(ErrorKind::FileTooLarge, format!("it is longer than {size}"))
 }

@@ -9,7 +9,7 @@ mod files;
 use baokit_core::http::{Failure, FailureKind};
 
 pub use clock::now;
-pub use files::{open_regular, read_credential, read_text};
+pub use files::{open_regular, read_bytes, read_credential, read_text, read_without_mark};
 
 /// Fills `buffer` from the system's cryptographically secure source.
 ///

@@ -105,6 +105,17 @@ fn plain_seconds(text: &str) -> Option<Duration> {
     Some(Duration::new(whole.parse().ok()?, format!("{decimals:0<9}").parse().ok()?))
 }
 
+/// What some editors put at the start of a UTF-8 file.
+#[doc(hidden)]
+pub const BYTE_ORDER_MARK: &str = "\u{feff}";
+
+/// Removes a leading byte-order mark.
+#[doc(hidden)]
+#[must_use]
+pub fn without_mark(text: &str) -> &str {
+    text.strip_prefix(BYTE_ORDER_MARK).unwrap_or(text)
+}
+
 /// Strips what files and shells leave around a value: a byte-order mark, trailing newlines, and enclosing quotes along
 /// with any whitespace outside them.
 ///
@@ -120,7 +131,7 @@ fn plain_seconds(text: &str) -> Option<Duration> {
 /// # Errors
 /// Fails if the value has an unmatched opening or closing quote.
 pub fn plain(text: &str) -> Result<&str, &'static str> {
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text).trim_end_matches(['\r', '\n']);
+    let text = without_mark(text).trim_end_matches(['\r', '\n']);
     let bare = text.trim_matches([' ', '\t']);
     for quote in ['"', '\''] {
         let begins = bare.starts_with(quote);
@@ -148,7 +159,7 @@ pub fn with_plain_values<T>(
     read: impl FnOnce(&dyn Fn(&str) -> Option<String>) -> crate::Result<T>,
 ) -> crate::Result<T> {
     let plain_value = |key: &str| {
-        let Some(value) = lookup(key).or_else(|| lookup(&format!("\u{feff}{key}"))) else { return Ok(None) };
+        let Some(value) = lookup(key).or_else(|| lookup(&format!("{BYTE_ORDER_MARK}{key}"))) else { return Ok(None) };
         match plain(&Zeroizing::new(value)) {
             Ok(value) => Ok(Some(value.to_owned())),
             Err(reason) => Err(Error::new(Code::InvalidSetting).about(key.to_owned()).because(reason)),

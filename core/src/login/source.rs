@@ -10,6 +10,7 @@ use std::time::Duration;
 use secrecy::{ExposeSecret, SecretString};
 
 use crate::config::credential_file_name;
+use crate::config::parse::without_mark;
 use crate::error::{Cause, Code, Error, Result};
 use crate::host::{Host, within};
 use crate::http::{Failure, FailureKind};
@@ -188,7 +189,6 @@ impl Loader {
 
 /// Removes what editors add to a file: a byte-order mark and the final line break.
 fn trim_bom_and_newline(content: &SecretString) -> SecretString {
-    let text = content.expose_secret();
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+    let text = without_mark(content.expose_secret());
     text.strip_suffix("\r\n").or_else(|| text.strip_suffix('\n')).unwrap_or(text).into()
 }

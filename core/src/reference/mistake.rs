@@ -1,9 +1,10 @@
 //! Finds text that was probably meant as a reference to a secret, but wouldn't be replaced by its value.
 
 use super::{
-    BYTE_ORDER_MARK, MAX_SCHEME_LEN, OPTIONAL_PREFIX, Reference, find_opening_braces, has_provider, is_one_word,
-    is_scheme_char, split_scheme,
+    MAX_SCHEME_LEN, OPTIONAL_PREFIX, Reference, find_opening_braces, has_provider, is_one_word, is_scheme_char,
+    split_scheme,
 };
+use crate::config::parse::without_mark;
 
 const EXPECTED_FORMAT: &str = "openbao+kv2://MOUNT/PATH#KEY";
 /// The mount of OpenBao's dev server and of most tutorials.
@@ -73,7 +74,7 @@ pub fn find_broken_placeholder(template: &str) -> Option<Mistake> {
 
 /// Finds all mistakes, the most specific first.
 fn mistakes(text: &str) -> impl Iterator<Item = Mistake> {
-    let start = text.trim_start_matches(BYTE_ORDER_MARK);
+    let start = without_mark(text);
     let last_key = text.trim_end_matches('#').rfind('#');
     let words = text.match_indices(':').filter_map(|(end, _)| check_word_at(text, end));
     let bare = text.match_indices("://").filter_map(move |(end, _)| {

@@ -63,7 +63,7 @@ pub(super) async fn of_node(client: &Client, node: &Origin) -> Vec<Certificate> 
 /// old and the new one.
 pub(super) fn latest_ca(settings: &Settings) -> Option<Certificate> {
     let Some(Pem::File(path)) = settings.tls().ca() else { return None };
-    let text = std::fs::read(path).ok()?;
+    let text = crate::tls::read(path.as_ref()).ok()?;
     let cas = CertificateDer::pem_slice_iter(&text).filter_map(|der| Certificate::parse(path, &der.ok()?));
     cas.max_by_key(|certificate| certificate.end)
 }

@@ -3,13 +3,11 @@
 //! An unquoted value is trimmed, and ends at a `#` that follows whitespace. A quoted value may span lines. Single
 //! quotes are literal, and double quotes support the escapes `\n`, `\r`, `\t`, `\\`, `\"`, `\$` and `` \` ``.
 
-use std::fs::File;
 use std::io::{self, Read};
-use std::path::Path;
 
 use zeroize::Zeroizing;
 
-const MAX_FILE: usize = 1024 * 1024;
+use crate::service::text;
 
 const NO_VALUE: &str = "there is no =";
 const INVALID_NAME: &str = "the text before the = is not a valid name";
@@ -67,57 +65,10 @@ pub struct Problem {
     pub reason: &'static str,
 }
 
-/// Reads a file or a pipe of up to 1 MiB, like [`read_from`].
-pub fn read(path: impl AsRef<Path>) -> io::Result<Zeroizing<String>> {
-    read_from(File::open(path)?, MAX_FILE)
-}
-
-/// Like [`decode_from`], and converts CR line endings to LF.
+/// Like [`text::read`], and converts CR line endings to LF.
 pub fn read_from(input: impl Read, limit: usize) -> io::Result<Zeroizing<String>> {
-    let text = decode_from(input, limit)?;
+    let text = text::read(input, limit)?;
     Ok(if text.contains('\n') { text } else { Zeroizing::new(text.replace('\r', "\n")) })
-}
-
-/// Reads up to `limit` bytes of UTF-8, or of UTF-16 with a byte-order mark, and removes the mark.
-pub fn decode_from(input: impl Read, limit: usize) -> io::Result<Zeroizing<String>> {
-    // A reallocation would leave a copy behind, so reserve enough for any env file.
-    let mut bytes = Zeroizing::new(Vec::with_capacity(limit.min(MAX_FILE) + 2));
-    input.take(limit as u64 + 1).read_to_end(&mut bytes)?;
-    if bytes.len() > limit {
-        return Err(io::Error::other(format!("it is longer than {limit} bytes")));
-    }
-    let text = match bytes.as_slice() {
-        [0xFF, 0xFE, rest @ ..] => decode_utf16(rest, u16::from_le_bytes),
-        [0xFE, 0xFF, rest @ ..] => decode_utf16(rest, u16::from_be_bytes),
-        [0xEF, 0xBB, 0xBF, rest @ ..] | rest => decode_utf8(rest),
-    };
-    text.map_err(|problem| io::Error::new(io::ErrorKind::InvalidData, problem))
-}
-
-fn decode_utf8(bytes: &[u8]) -> Result<Zeroizing<String>, Problem> {
-    let problem = |offset, reason| {
-        let line = bytes.iter().take(offset).filter(|byte| **byte == b'\n').count() + 1;
-        Problem { line, reason }
-    };
-    if let Some(offset) = bytes.iter().position(|byte| *byte == 0) {
-        return Err(problem(offset, "there is a NUL byte; if the file is UTF-16, save it as UTF-8"));
-    }
-    let text =
-        str::from_utf8(bytes).map_err(|error| problem(error.valid_up_to(), "this isn't UTF-8; save it as UTF-8"));
-    Ok(Zeroizing::new(text?.to_owned()))
-}
-
-fn decode_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<Zeroizing<String>, Problem> {
-    let mut text = Zeroizing::new(String::with_capacity(2 * bytes.len()));
-    // A truncated unit is treated as NUL, which is rejected.
-    for c in char::decode_utf16(bytes.chunks(2).map(|pair| pair.try_into().map_or(0, unit))) {
-        let Some(c) = c.ok().filter(|c| *c != '\0') else {
-            let line = text.matches('\n').count() + 1;
-            return Err(Problem { line, reason: "this isn't valid UTF-16 text; save it as UTF-8" });
-        };
-        text.push(c);
-    }
-    Ok(text)
 }
 
 /// Returns the assignments and the invalid lines, in order. A name may occur more than once.
@@ -132,7 +83,7 @@ pub fn parse(text: &str) -> Vec<Result<Assignment, Problem>> {
 
 /// Like [`parse`], but also accepts the lines that Docker does and systemd doesn't.
 pub fn parse_lines(text: &str) -> Vec<Result<Line, Problem>> {
-    let mut lines = text.trim_start_matches('\u{feff}').lines().zip(1..);
+    let mut lines = text.lines().zip(1..);
     let mut all = Vec::new();
     while let Some((text, line)) = lines.next() {
         let text = text.trim_start();
@@ -258,14 +209,5 @@ mod tests {
             let [Ok(first), Ok(_)] = parsed.as_slice() else { panic!("{source}") };
             assert_eq!((first.name.as_str(), first.value.as_str(), first.line), ("A", expected, 2));
         }
-    }
-
-    #[test]
-    fn undecodable_input_is_reported_with_its_line() {
-        for bytes in [&b"A=1\nB=\xE9"[..], b"A=1\nB=\0", b"\xFF\xFE\n\0B", b"\xFE\xFF\0\n\xD8\0"] {
-            assert!(read_from(bytes, 100).unwrap_err().to_string().starts_with("line 2: "), "{bytes:?}");
-        }
-        assert_eq!(*read_from(&b"A=1"[..], 3).unwrap(), "A=1");
-        assert_eq!(read_from(&b"A=12"[..], 3).unwrap_err().to_string(), "it is longer than 3 bytes");
     }
 }

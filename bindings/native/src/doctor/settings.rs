@@ -2,10 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::path::Path;
-
-use zeroize::Zeroizing;
 
 use super::checks::*;
 use super::env_file::{self, Variables};
@@ -14,7 +12,7 @@ use crate::service::Validation;
 use crate::sys::Mount;
 use crate::{Error, WarningCode};
 
-const MAX_FILE: u64 = 1024 * 1024;
+const MAX_FILE: usize = 1024 * 1024;
 
 /// The recommended maximum number of mounts per tenant.
 const MANY_MOUNTS: usize = 3;
@@ -29,16 +27,12 @@ pub(super) struct SettingsReport {
 }
 
 pub(super) fn read(path: &Path) -> io::Result<SettingsReport> {
-    let (name, mut bytes) = (path.display().to_string(), Zeroizing::new(Vec::new()));
+    let name = path.display().to_string();
     let file = File::open(path)?;
     let is_exposed = is_world_readable(&file)?;
-    file.take(MAX_FILE + 1).read_to_end(&mut bytes)?;
-    let wrong = |reason: &str| Err(io::Error::new(io::ErrorKind::InvalidData, reason));
-    if bytes.len() as u64 > MAX_FILE {
-        return wrong("it is longer than 1 MiB, too large for an env file");
-    }
-    let Ok(text) = std::str::from_utf8(&bytes) else { return wrong("it isn't UTF-8: save it as UTF-8") };
-    let mut examined = examine(&name, text);
+    // Unlike the `baokit` command, Docker Compose and systemd read only UTF-8.
+    let text = baokit_os::read_text(file, MAX_FILE)?;
+    let mut examined = examine(&name, &text);
     let has_credential = ["TOKEN=", "SECRET_ID=", "SECRET=", "SALT="].iter().any(|key| text.contains(key));
     if is_exposed && has_credential {
         let fix = format!("chmod 600 {}", shell_quote(&name));

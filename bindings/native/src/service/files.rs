@@ -13,7 +13,7 @@ use baokit_service::{Code, Error, Result};
 use rustix::fs::{CWD, Mode, OFlags, openat};
 use rustix::io::Errno;
 
-use super::file_io::{blocking, core_error, read_file, reason};
+use super::file_io::{MAX_FILE, blocking, core_error, reason};
 
 /// The default store, for pointers that don't specify one.
 const PRIMARY: &str = "primary";
@@ -26,7 +26,7 @@ const NOT_REGULAR: &str = "it isn't a regular file";
 /// - Files that aren't in [`AllowedFiles`] are denied by policy, whether or not they exist.
 /// - A name is a single path segment in its store's folder. Symlinks are followed if they resolve inside that folder,
 ///   as in a Kubernetes secret volume. Other symlinks, folders and pipes are rejected.
-/// - A file must be UTF-8 and at most 1 MiB. The value is its content without a byte-order mark and, for a single line,
+/// - A file must be UTF-8 without a NUL, and at most 1 MiB. The value is its content without a byte-order mark and, for a single line,
 ///   without the trailing `\n` or `\r\n` that editors and `echo` add. Files are read on every access and aren't
 ///   versioned.
 ///
@@ -96,7 +96,7 @@ fn read(folder: &Path, name: &str) -> Result<Found> {
     let folder = folder.canonicalize().ok().filter(|folder| folder.is_dir()).ok_or_else(|| {
         Error::new(Code::ProviderFailed).because("the store's folder can't be opened: check FILE_MOUNT_PATH")
     })?;
-    let mut text = read_file(open(&folder, name)?).map_err(|error| failed(&error))?;
+    let mut text = baokit_os::read_text(open(&folder, name)?, MAX_FILE).map_err(|error| failed(&error))?;
     if let Some(line) = text.strip_suffix('\n').filter(|line| !line.contains('\n')) {
         let length = line.strip_suffix('\r').unwrap_or(line).len();
         text.truncate(length);

@@ -188,7 +188,11 @@ async fn unquoted_special_value_is_rejected_with_quoting_hint() {
 async fn bom_and_crlf_are_accepted_and_parse_errors_name_cause() {
     let text = "secret:\n  app:\n    token: canary\n";
     let utf16 = |text: &str| text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>();
-    for (name, content) in [("bom", format!("\u{feff}{text}")), ("crlf", text.replace('\n', "\r\n"))] {
+    for (name, content) in [
+        ("bom", format!("\u{feff}{text}").into_bytes()),
+        ("crlf", text.replace('\n', "\r\n").into_bytes()),
+        ("utf16", utf16(&format!("\u{feff}{text}"))),
+    ] {
         assert_eq!(
             value(&File::new(name, content).strategy(), "yaml://secret/app#token").await,
             json!("canary"),
@@ -196,9 +200,8 @@ async fn bom_and_crlf_are_accepted_and_parse_errors_name_cause() {
         );
     }
     for (name, content, cause) in [
-        ("utf16", utf16(&format!("\u{feff}{text}")), "it is UTF-16; save it as UTF-8"),
-        ("utf16-bare", utf16(text), "UTF-16"),
-        ("latin1", b"secret:\n  app: { canary: k\xe4se }\n".to_vec(), "it isn't UTF-8"),
+        ("utf16-bare", utf16(text), "line 1: there is a NUL byte; save it as UTF-8"),
+        ("latin1", b"secret:\n  app: { canary: k\xe4se }\n".to_vec(), "line 2: this isn't UTF-8"),
         (
             "tab",
             text.replace("    token", "\ttoken").into_bytes(),

@@ -3,7 +3,7 @@
 pub mod store;
 
 use std::fmt::Display;
-use std::io::{self, ErrorKind, Read};
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 
@@ -129,14 +129,13 @@ fn token_in(path: Option<&Path>) -> Result<Option<Zeroizing<String>>> {
 
 /// Returns the token in `text`, or `None` if it is blank.
 fn trimmed(text: &str) -> Option<Zeroizing<String>> {
-    let token = text.trim_start_matches('\u{feff}').trim();
+    let token = text.trim();
     (!token.is_empty()).then(|| Zeroizing::new(token.to_owned()))
 }
 
 /// Returns the file's content, or `None` if it doesn't exist.
 fn read(path: &Path, name: impl Display, limit: usize) -> Result<Option<Zeroizing<String>>> {
-    let too_long = || format!("it is longer than {limit} bytes");
-    match baokit_os::open_regular(path).and_then(|file| baokit_os::read_text(file, limit, too_long)) {
+    match baokit_os::open_regular(path).and_then(|file| baokit_os::read_text(file, limit)) {
         Ok(text) => Ok(Some(text)),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         Err(error) => Err(Error::io(name, error)),
@@ -150,7 +149,6 @@ fn token_file_name(path: &Path) -> &str {
 
 /// Parses the configuration's only setting, `token_helper = "/path"`, which may also be written as JSON.
 fn token_helper(config: &str) -> Result<Option<PathBuf>> {
-    let config = config.trim_start_matches('\u{feff}');
     let value = match serde_json::from_str::<serde_json::Value>(config) {
         Ok(json) => json.get("token_helper").cloned(),
         Err(_) => {
@@ -173,26 +171,24 @@ fn token_helper(config: &str) -> Result<Option<PathBuf>> {
 fn run(helper: &Path, command: Command) -> Result<Zeroizing<String>> {
     let subject = format!("the token helper {}", helper.display());
     let (status, stdout) = get(command).map_err(|error| Error::io(&subject, error))?;
-    match (std::str::from_utf8(&stdout), status.filter(|status| !status.success())) {
-        (Ok(token), None) => Ok(Zeroizing::new(token.to_owned())),
-        (Ok(_), Some(status)) => Err(Error::new(FAILURE, format!("{subject} failed ({status}): run `baokit login`"))),
-        (Err(_), _) => Err(Error::new(FAILURE, format!("{subject} didn't print a token: run `baokit login`"))),
+    match status.filter(|status| !status.success()) {
+        Some(status) => Err(Error::new(FAILURE, format!("{subject} failed ({status}): run `baokit login`"))),
+        None => Ok(stdout),
     }
 }
 
 /// Returns the status and the output. The status is `None` if the supervisor, which reaps every child, took it.
-fn get(mut command: Command) -> io::Result<(Option<ExitStatus>, Zeroizing<Vec<u8>>)> {
+fn get(mut command: Command) -> io::Result<(Option<ExitStatus>, Zeroizing<String>)> {
     // The helper may prompt on standard error, but standard input belongs to the command.
     let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn()?;
-    // A reallocation would leave a copy of the token behind.
-    let mut stdout = Zeroizing::new(Vec::with_capacity(MAX_TOKEN + 2));
-    if let Some(pipe) = &mut child.stdout {
-        pipe.take(MAX_TOKEN as u64 + 1).read_to_end(&mut stdout)?;
-    }
-    if stdout.len() > MAX_TOKEN {
-        child.kill()?;
-        child.wait()?;
-        return Err(io::Error::other(format!("its output is longer than {MAX_TOKEN} bytes")));
-    }
+    let pipe = child.stdout.as_mut().ok_or(ErrorKind::BrokenPipe)?;
+    let stdout = match baokit_os::read_text(pipe, MAX_TOKEN) {
+        Ok(stdout) => stdout,
+        Err(error) => {
+            child.kill()?;
+            child.wait()?;
+            return Err(io::Error::other(format!("its output isn't a token: {error}")));
+        }
+    };
     Ok((child.wait().ok(), stdout))
 }

@@ -3,6 +3,7 @@
 use std::io::{self, BufRead, IsTerminal, Read};
 
 use baokit::MAX_CREDENTIAL;
+use baokit::config::parse::without_mark;
 use zeroize::Zeroizing;
 
 use crate::error::{Error, Result};
@@ -15,7 +16,7 @@ pub fn secret(name: &str) -> Result<Zeroizing<String>> {
     let line =
         if io::stdin().is_terminal() { prompt::hidden(&format!("Enter the {name} (hidden): "))? } else { line()? };
     let line = line.strip_suffix(b"\r\n").or_else(|| line.strip_suffix(b"\n")).unwrap_or(&line);
-    let problem = match str::from_utf8(line).map(|text| text.trim_start_matches('\u{feff}')) {
+    let problem = match str::from_utf8(line).map(without_mark) {
         _ if line.len() > MAX_CREDENTIAL => "is too long",
         Err(_) => "isn't UTF-8",
         Ok("") => "is missing",

@@ -5,15 +5,15 @@ use std::io::{self, IsTerminal, Read};
 use std::path::PathBuf;
 
 use baokit::SecretValue;
+use baokit::config::parse::{BYTE_ORDER_MARK, without_mark};
 use baokit::http::MAX_ANSWER_BYTES;
+use baokit::service::text;
 use zeroize::Zeroizing;
 
 use super::{parse, prompt};
 use crate::error::{Error, Result};
 use crate::streams;
 use crate::transfer::{is_own_envelope, require_exact_integers, without_envelope, without_own_envelope};
-
-const BOM: char = '\u{feff}';
 
 #[derive(Debug, clap::Args)]
 pub struct Input {
@@ -68,14 +68,14 @@ impl Input {
                 streams::open(Some(path)).and_then(read).map_err(|error| Error::usage(error).context(path.display()))?
             }
             _ if !io::stdin().is_terminal() => {
-                streams::open(None).and_then(read).map_err(|error| Error::io("standard input", error))?
+                streams::open(None).and_then(read).map_err(|error| Error::usage(error).context("standard input"))?
             }
             (None, Some(key)) => prompt::hidden(&format!("Value of {key} (hidden): "))?,
             (None, None) => return Err(Error::usage("a whole secret is JSON: pipe it, use --file, or add a #key")),
         };
-        let text = decode(&bytes)?;
         if key.is_none() || self.parse_json {
-            let json = not_empty(text.strip_prefix(BOM).unwrap_or(text))?;
+            let json = text::decode(&bytes).map_err(|error| Error::usage(error).context("the input"))?;
+            let json = not_empty(&json)?;
             let value = baokit_core::from_json(json.as_bytes()).map_err(|error| {
                 let advice = match key {
                     _ if json.trim_start().starts_with(['{', '[']) => "correct the JSON",
@@ -87,9 +87,15 @@ impl Input {
             require_exact_integers(json)?;
             return Ok(value);
         }
+        let text = str::from_utf8(&bytes).map_err(|_| {
+            Error::usage(
+                "the input isn't UTF-8, and OpenBao stores only text: save it as UTF-8, or encode it with base64",
+            )
+        })?;
         let trimmed = trim(text);
+        let has_mark = text.starts_with(BYTE_ORDER_MARK);
         // A multi-line value, such as a certificate, normally ends in a newline.
-        if !self.trim && trimmed != text && !trimmed.is_empty() && (text.starts_with(BOM) || !trimmed.contains('\n')) {
+        if !self.trim && trimmed != text && !trimmed.is_empty() && (has_mark || !trimmed.contains('\n')) {
             log::warn!(target: "baokit", "the value includes a final newline or byte-order mark; --trim removes it");
         }
         // `echo "$UNSET"` prints only a newline.
@@ -98,33 +104,13 @@ impl Input {
     }
 }
 
-/// Reads to the end, or just beyond the limit. The buffer is grown manually, so that old copies are wiped.
-pub fn read(mut source: impl Read) -> io::Result<Zeroizing<Vec<u8>>> {
-    let (mut bytes, mut size) = (Zeroizing::new(Vec::new()), 64 * 1024);
-    loop {
-        let mut larger = Zeroizing::new(Vec::with_capacity(size + 1));
-        larger.extend_from_slice(&bytes);
-        source.by_ref().take((size - bytes.len()) as u64).read_to_end(&mut larger)?;
-        bytes = larger;
-        if bytes.len() < size || bytes.len() > MAX_ANSWER_BYTES {
-            return Ok(bytes);
-        }
-        size = (size * 8).min(MAX_ANSWER_BYTES + 1);
-    }
+/// Reads a value, which can't be larger than a response.
+pub fn read(source: impl Read) -> io::Result<Zeroizing<Vec<u8>>> {
+    baokit_os::read_bytes(source, MAX_ANSWER_BYTES)
 }
 
-pub fn decode(bytes: &[u8]) -> Result<&str> {
-    if bytes.len() > MAX_ANSWER_BYTES {
-        return Err(Error::usage(format!("the input is longer than {} MiB", MAX_ANSWER_BYTES >> 20)));
-    }
-    std::str::from_utf8(bytes).map_err(|_| match bytes {
-        [0xFF, 0xFE, ..] | [0xFE, 0xFF, ..] => Error::usage("the input is UTF-16; save it as UTF-8"),
-        _ => Error::usage("the input isn't UTF-8, and OpenBao stores only text; encode it with base64"),
-    })
-}
-
-pub fn trim(text: &str) -> &str {
-    let text = text.strip_prefix(BOM).unwrap_or(text);
+fn trim(text: &str) -> &str {
+    let text = without_mark(text);
     text.strip_suffix("\r\n").or_else(|| text.strip_suffix('\n')).unwrap_or(text)
 }
 

@@ -5,8 +5,8 @@ use std::ops::Range;
 use std::path::Path;
 
 use baokit::Code;
-use baokit::doctor::dotenv;
 use baokit::reference::{Mistake, find_broken, find_broken_placeholder, find_mistake, missing_key_error, placeholders};
+use baokit::service::text;
 use serde_json::Value;
 use zeroize::Zeroizing;
 
@@ -67,7 +67,7 @@ impl Content {
     /// Reads a template from a file, or from standard input.
     pub fn read(file: Option<&Path>) -> Result<Self> {
         let name = streams::name(file);
-        let text = streams::open(file).and_then(|input| dotenv::decode_from(input, MAX_TEMPLATE));
+        let text = streams::open(file).and_then(|input| text::read(input, MAX_TEMPLATE));
         let text = text.map_err(|error| Error::usage(error).context(&name))?;
         Self::of_file(&text, &name)
     }

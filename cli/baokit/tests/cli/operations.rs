@@ -86,7 +86,7 @@ fn bad_input_changes_nothing_and_is_not_quoted() {
         (&["write", KEY], b"", "empty"),
         (&["write", KEY], b"\n", "empty"),
         (&["write", KEY], b"marker-value\xff", "base64"),
-        (&["write", KEY], b"\xff\xfea\0", "UTF-16"),
+        (&["write", KEY], b"\xff\xfea\0", "save it as UTF-8"),
         (&["write", KEY, MARKER], b"x", "can't be an argument"),
         (&["write", SECRET], b"marker-value", "JSON"),
         (&["write", SECRET], b"\"marker-value\"", "object"),

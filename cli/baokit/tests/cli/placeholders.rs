@@ -218,8 +218,8 @@ fn limits_are_enforced() {
     inject(&fixture, &"{{@db#port}}".repeat(100_001)).failure(2, "more than 100000 placeholders");
     inject(&fixture, &"{{@big#key}}".repeat(513)).failure(2, "longer than 256 MiB");
     fs::File::create(fixture.home().join("big.tpl")).unwrap().set_len((64 << 20) + 1).unwrap();
-    fixture.run(&["inject", "big.tpl"]).failure(2, "longer than 67108864 bytes");
-    fixture.run(&["inject", "/dev/zero"]).failure(2, "longer than 67108864 bytes");
+    fixture.run(&["inject", "big.tpl"]).failure(2, "longer than 64 MiB");
+    fixture.run(&["inject", "/dev/zero"]).failure(2, "longer than 64 MiB");
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Parses request bodies. Errors never quote the body.
 
 use baokit_core::SecretValue;
+use baokit_core::config::parse::without_mark;
 use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
@@ -136,14 +137,11 @@ pub(crate) fn read<T: DeserializeOwned>(content_type: Option<&str>, body: &[u8])
     if !kind.eq_ignore_ascii_case("application/json") {
         return Err(Error::new(Code::UnsupportedMediaType));
     }
-    let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
-    // Detect UTF-16 by its BOM or by a zero byte, since JSON always starts with an ASCII character.
-    if matches!(body, [0xFF, 0xFE, ..] | [0xFE, 0xFF, ..] | [0, _, ..] | [_, 0, ..]) {
-        return Err(Error::new(Code::InvalidRequest).because("the body is UTF-16: send it as UTF-8"));
-    }
-    if std::str::from_utf8(body).is_err() {
+    // JSON has no NUL, but UTF-16 without a byte-order mark does.
+    let Some(text) = str::from_utf8(body).ok().filter(|text| !text.contains('\0')) else {
         return Err(Error::new(Code::InvalidRequest).because("the body isn't UTF-8: send it as UTF-8"));
-    }
+    };
+    let body = without_mark(text).as_bytes();
     // Count the values without parsing: each opening bracket and each comma starts one.
     if outside_strings(body).filter(|byte| b",[{".contains(byte)).count() >= MAX_VALUES {
         return Err(
@@ -282,7 +280,7 @@ mod tests {
         for text in [text, &format!("\u{feff}{text}")] {
             for encode in [u16::to_le_bytes, u16::to_be_bytes] {
                 let message = message(&text.encode_utf16().flat_map(encode).collect::<Vec<_>>());
-                assert!(message.contains("UTF-16") && !message.contains("canary"), "{message}");
+                assert!(message.contains("isn't UTF-8") && !message.contains("canary"), "{message}");
             }
         }
         assert!(message(b"{\"uri\":\"a\",\"value\":\"\xe4\"}").contains("isn't UTF-8"));

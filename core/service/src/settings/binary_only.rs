@@ -1,6 +1,8 @@
 //! Warns about the settings of the `secrets-api` binary in an application that embeds the service. They aren't errors,
 //! because one env file may configure both.
 
+use baokit_core::config::parse::without_mark;
+
 /// The language of an application that embeds the service.
 #[derive(Clone, Copy, Debug)]
 pub enum Language {
@@ -20,7 +22,7 @@ pub fn binary_only(variables: &[impl AsRef<str>], host_settings: &[&str], langua
         Some(format!("{name} is a setting of the secrets-api binary, and baokit ignores it here: {advice}"))
     };
     // The binary also accepts a leading byte order mark.
-    let names = variables.iter().map(|name| name.as_ref().trim_start_matches('\u{feff}'));
+    let names = variables.iter().map(|name| without_mark(name.as_ref()));
     names.filter(|name| !host_settings.contains(name)).filter_map(warning).collect()
 }
 

@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 
-use baokit_core::config::SettingsBuilder;
+use baokit_core::config::{SettingsBuilder, parse};
 use baokit_core::uri::Provider;
 
 use super::Settings;
@@ -29,7 +29,7 @@ pub fn misspelled(variables: impl IntoIterator<Item = impl AsRef<str>>, host_set
     settings.extend(host_settings.iter().map(|name| (*name).to_owned()));
     let warning = |variable: &str| {
         // The settings lookup also accepts a leading byte order mark.
-        let variable = variable.trim_start_matches('\u{feff}');
+        let variable = parse::without_mark(variable);
         if settings.contains(variable) || UNRELATED.contains(&variable) {
             return None;
         }

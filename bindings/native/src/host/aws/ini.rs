@@ -15,7 +15,7 @@ impl Ini {
     pub fn parse(text: &str) -> Result<Self, String> {
         let indent = |line: &str| line.chars().take_while(|it| it.is_whitespace()).count();
         let is_content = |line: &str| !matches!(line.trim().chars().next(), None | Some('#' | ';'));
-        let lines = text.trim_start_matches('\u{feff}').lines().flat_map(|line| line.split('\r'));
+        let lines = text.lines().flat_map(|line| line.split('\r'));
         let mut lines = lines.zip(1_usize..).filter(|(line, _)| is_content(line)).peekable();
         let (mut sections, mut names) = (Vec::new(), HashSet::new());
         while let Some((line, number)) = lines.next() {

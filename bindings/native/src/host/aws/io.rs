@@ -104,7 +104,7 @@ pub(super) async fn read_file(setting: &'static str, path: &str) -> Result<Zeroi
 /// Reads a file that may hold a credential. An error names `setting`.
 pub(super) fn read_text(setting: &str, path: &Path) -> Result<Zeroizing<String>, Failure> {
     baokit_os::open_regular(path)
-        .and_then(|file| baokit_os::read_text(file, MAX_FILE, || "it is too long".into()))
+        .and_then(|file| baokit_os::read_text(file, MAX_FILE))
         .map_err(|error| permanent(format!("{}: {error}", credential_file_name(setting, &path.to_string_lossy()))))
 }
 

@@ -1,6 +1,6 @@
 //! Runs a `credential_process`. Its arguments and its output may hold keys, so errors quote neither.
 
-use std::io::{self, Read};
+use std::io;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
@@ -56,13 +56,9 @@ impl Process {
     async fn output(program: &str, arguments: &[String]) -> io::Result<Zeroizing<Vec<u8>>> {
         let mut process =
             Self(Command::new(program).args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).spawn()?);
-        let mut pipe = process.0.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?.take(MAX_OUTPUT as u64);
-        let output = crate::threads::run(move || {
-            let mut output = Zeroizing::new(Vec::with_capacity(MAX_OUTPUT + 1));
-            pipe.read_to_end(&mut output)?;
-            if pipe.limit() == 0 { Err(io::Error::other("its output is too long")) } else { Ok(output) }
-        });
-        let output = output.await??;
+        let pipe = process.0.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?;
+        let output = crate::threads::run(move || baokit_os::read_bytes(pipe, MAX_OUTPUT)).await?;
+        let output = output.map_err(|error| io::Error::other(format!("its output can't be read: {error}")))?;
         // The operation's deadline bounds this loop.
         loop {
             match process.0.try_wait()? {

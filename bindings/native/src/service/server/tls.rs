@@ -1,7 +1,6 @@
 //! Loads the server's certificate and the CA for client certificates.
 
 use std::fs::File;
-use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -66,11 +65,6 @@ fn certificates(key: &'static str, path: &Path) -> Result<Vec<CertificateDer<'st
 
 /// Reads a PEM file without its byte-order mark.
 fn read(key: &'static str, path: &Path) -> Result<Zeroizing<Vec<u8>>> {
-    // Allocate the maximum up front: a reallocation would leave a copy of the key behind.
-    let mut bytes = Zeroizing::new(Vec::with_capacity(MAX_FILE + 2));
-    let length = File::open(path).and_then(|file| file.take(MAX_FILE as u64 + 1).read_to_end(&mut bytes));
-    if length.map_err(|error| invalid(key, format!("the file can't be read: {error}")))? > MAX_FILE {
-        return Err(invalid(key, "the file is longer than 1 MiB"));
-    }
-    Ok(crate::tls::without_bom(bytes))
+    let pem = File::open(path).and_then(|file| baokit_os::read_without_mark(file, MAX_FILE));
+    pem.map_err(|error| invalid(key, format!("the file can't be read: {error}")))
 }

@@ -182,7 +182,7 @@ async fn credential_process_is_bounded_and_never_falls_back_to_the_instance() {
         ("echo 'canary", "30", "unmatched quote"),
         ("false", "30", r#"credential_process of the profile "default": exit status: 1"#),
         ("true", "30", "must be a JSON object"),
-        ("yes", "30", "its output is too long"),
+        ("yes", "30", "its output can't be read: it is longer than 65536 bytes"),
         ("sleep 600", "0.5", "DEADLINE_EXCEEDED"),
     ] {
         let printed = with(command, timeout).await.unwrap_err();

@@ -146,9 +146,9 @@ fn describe_failure(status: ExitStatus) -> String {
 
 fn parse_issued(output: &[u8]) -> Result<SecretValue, ApplyError> {
     let invalid = || ApplyError::new("--issue must print only the new secret, as a JSON object with at least one key");
-    let text = input::trim(input::decode(output).map_err(|_| invalid())?);
+    let text = baokit::service::text::decode(output).map_err(|_| invalid())?;
     let secret = baokit_core::from_json(text.as_bytes()).map_err(|_| invalid())?;
-    require_exact_integers(text)
+    require_exact_integers(&text)
         .map_err(|_| ApplyError::new("--issue must print an integer beyond 2^53 as a string"))?;
     if secret.expose().as_object().is_some_and(|keys| !keys.is_empty()) { Ok(secret) } else { Err(invalid()) }
 }
