@@ -87,7 +87,7 @@ def build() -> None:
 
     if not _has_wasm_target():
         _run("Rust's WebAssembly target", ["rustup", "target", "add", WASM])
-    sources = [ROOT / name for name in ("Cargo.toml", "Cargo.lock", "core", "bindings/codegen", "tests/devserver", "wasm")]
+    sources = [ROOT / name for name in ("Cargo.toml", "Cargo.lock", "core", "bindings/codegen", "cli/devserver", "wasm")]
     _update("the npm package", NPM_PACKAGE, sources, [TARGET / "debug" / "baokit-wasm-build", NPM_PACKAGE])
 
 

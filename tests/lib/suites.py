@@ -75,7 +75,7 @@ class Suite(NamedTuple):
 
 
 # The sources of each package and test server. Each ends with a space, so that they can be concatenated.
-CORE = "core tests/devserver "
+CORE = "core cli/devserver "
 RUST = CORE + "bindings/native bindings/os tests/openbao "
 CLI = RUST + "cli/baokit "
 API = RUST + "cli/secrets-api "
