@@ -51,6 +51,8 @@
 
 #[cfg(feature = "http")]
 mod command;
+#[doc(hidden)]
+pub mod hcl;
 mod json;
 pub mod model;
 

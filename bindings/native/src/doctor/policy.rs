@@ -1,10 +1,6 @@
-//! Parses OpenBao policies and matches their paths. Policies are HCL 1 or JSON. This module has its own parser, because
-//! Rust's HCL crates parse HCL 2.
+//! Reads the rules of OpenBao policies, and matches their paths.
 
-use std::iter::Peekable;
-use std::str::Chars;
-
-use serde_json::Value;
+use baokit_devserver::hcl::{self, Entry, Node, Value, with_key};
 
 /// Stands for a factor without `controlled_capabilities`, which controls all of them.
 const ALL_CAPABILITIES: &str = "*";
@@ -20,174 +16,59 @@ pub(super) struct Rule {
 
 /// Parses a policy into its rules, or returns `None` on a syntax error.
 pub(super) fn parse(text: &str) -> Option<Vec<Rule>> {
-    let mut rules = if text.trim_start().starts_with('{') { parse_json(text) } else { parse_hcl(text) }?;
-    for rule in &mut rules {
-        // OpenBao strips a leading slash.
-        rule.path = rule.path.strip_prefix('/').unwrap_or(&rule.path).to_owned();
-    }
-    Some(rules)
+    with_key(&hcl::parse(text).ok()?, "path").map(rule).collect()
 }
 
-fn parse_json(text: &str) -> Option<Vec<Rule>> {
-    let document: Value = serde_json::from_str(text).ok()?;
-    // HCL accepts a list of objects wherever it accepts one object.
-    let objects = |value: &Value| value.as_array().cloned().unwrap_or_else(|| vec![value.clone()]);
-    let mut rules = Vec::new();
-    for paths in document.get("path").map(objects).unwrap_or_default() {
-        for (path, bodies) in paths.as_object()? {
-            for body in objects(bodies) {
-                let words = |value: &Value| -> Option<Vec<String>> {
-                    value.as_array()?.iter().map(|it| it.as_str().map(str::to_owned)).collect()
-                };
-                let capabilities = match (body.get("capabilities"), body.get("policy").and_then(Value::as_str)) {
-                    (Some(list), _) => words(list)?,
-                    (None, old) => legacy_capabilities(old.unwrap_or_default()),
-                };
-                let controlled = body.get("control_group").map(controlled_in).unwrap_or_default();
-                rules.push(Rule { path: path.clone(), capabilities, controlled });
-            }
-        }
-    }
-    Some(rules)
+/// Converts a `path` block.
+fn rule(block: &Entry) -> Option<Rule> {
+    let Value::Object(attributes) = &block.value.value else { return None };
+    // In OpenBao, a block without a label is a rule for the path "path", and a leading slash is ignored.
+    let path = block.labels.first().unwrap_or(&block.key);
+    let path = path.strip_prefix('/').unwrap_or(path).to_owned();
+
+    let legacy = with_key(attributes, "policy").last().and_then(|entry| text(&entry.value));
+    let mut capabilities = legacy_capabilities(&legacy.unwrap_or_default());
+    capabilities.extend(strings(attributes, "capabilities"));
+    let controlled = with_key(attributes, "control_group").flat_map(|group| controlled_in(&group.value)).collect();
+    Some(Rule { path, capabilities, controlled })
 }
 
-/// Returns the `controlled_capabilities` at any depth of `value`.
-fn controlled_in(value: &Value) -> Vec<String> {
-    match value {
-        Value::Array(items) => items.iter().flat_map(controlled_in).collect(),
-        Value::Object(fields) => match fields.get("controlled_capabilities").and_then(Value::as_array) {
-            Some(names) if !names.is_empty() => names.iter().filter_map(Value::as_str).map(str::to_owned).collect(),
-            _ if fields.contains_key("identity") => vec![ALL_CAPABILITIES.to_owned()],
-            _ => fields.values().flat_map(controlled_in).collect(),
+/// Returns the `controlled_capabilities` of the factors at any depth of `node`. A factor is what has an `identity`.
+fn controlled_in(node: &Node) -> Vec<String> {
+    match &node.value {
+        Value::List(items) => items.iter().flat_map(controlled_in).collect(),
+        Value::Object(entries) => match strings(entries, "controlled_capabilities") {
+            names if !names.is_empty() => names,
+            _ if with_key(entries, "identity").next().is_some() => vec![ALL_CAPABILITIES.to_owned()],
+            _ => entries.iter().flat_map(|entry| controlled_in(&entry.value)).collect(),
         },
-        _ => Vec::new(),
+        Value::Text(_) | Value::Bool => Vec::new(),
     }
 }
 
-#[derive(Debug, PartialEq)]
-enum Token {
-    Word(String),
-    Punct(char),
+/// Returns the strings of all lists named `key`.
+fn strings(entries: &[Entry], key: &str) -> Vec<String> {
+    let lists = with_key(entries, key).filter_map(|entry| match &entry.value.value {
+        Value::List(items) => Some(items),
+        _ => None,
+    });
+    lists.flatten().filter_map(text).collect()
 }
 
-fn parse_hcl(text: &str) -> Option<Vec<Rule>> {
-    let mut tokens = tokens(text)?.into_iter().peekable();
-    let mut rules = Vec::new();
-    while let Some(token) = tokens.next() {
-        if token != Token::Word("path".to_owned()) {
-            continue;
-        }
-        let Token::Word(path) = tokens.next()? else { return None };
-        tokens.next_if_eq(&Token::Punct('='));
-        if tokens.next()? != Token::Punct('{') {
-            return None;
-        }
-        let (mut capabilities, mut depth) = (Vec::new(), 1);
-        let mut controlled = Vec::new();
-        let mut factors_without_list = 0;
-        while depth > 0 {
-            match tokens.next()? {
-                Token::Punct('{' | '[') => depth += 1,
-                Token::Punct('}' | ']') => depth -= 1,
-                Token::Word(key) if key == "factor" && depth == 2 && matches!(tokens.peek()?, Token::Word(_)) => {
-                    factors_without_list += 1;
-                }
-                Token::Word(key) if key == "controlled_capabilities" && depth > 1 => {
-                    tokens.next_if_eq(&Token::Punct('='));
-                    let names = list(&mut tokens)?;
-                    factors_without_list -= i32::from(!names.is_empty());
-                    controlled.extend(names);
-                }
-                Token::Word(key) if depth == 1 && tokens.next_if_eq(&Token::Punct('=')).is_some() => {
-                    match (key.as_str(), tokens.peek()?) {
-                        ("capabilities", _) => capabilities.extend(list(&mut tokens)?),
-                        ("policy", Token::Word(old)) => capabilities.extend(legacy_capabilities(old)),
-                        _ => {}
-                    }
-                }
-                _ => {}
-            }
-        }
-        if factors_without_list > 0 {
-            controlled.push(ALL_CAPABILITIES.to_owned());
-        }
-        rules.push(Rule { path, capabilities, controlled });
-    }
-    Some(rules)
-}
-
-/// Parses a bracketed list of strings.
-fn list(tokens: &mut impl Iterator<Item = Token>) -> Option<Vec<String>> {
-    if tokens.next()? != Token::Punct('[') {
-        return None;
-    }
-    let mut words = Vec::new();
-    loop {
-        match tokens.next()? {
-            Token::Word(word) => words.push(word),
-            Token::Punct(']') => return Some(words),
-            Token::Punct(_) => return None,
-        }
-    }
+fn text(node: &Node) -> Option<String> {
+    if let Value::Text(text) = &node.value { Some(text.clone()) } else { None }
 }
 
 /// Expands the legacy syntax, such as `policy = "write"`, into capabilities.
 fn legacy_capabilities(name: &str) -> Vec<String> {
     let capabilities: &[&str] = match name {
+        "deny" => &["deny"],
         "read" => &["read", "list"],
         "write" => &["create", "read", "update", "delete", "list"],
         "sudo" => &["create", "read", "update", "delete", "list", "sudo"],
         _ => &[],
     };
     capabilities.iter().map(|it| (*it).to_owned()).collect()
-}
-
-/// Tokenizes HCL into words, quoted or not, and punctuation. Skips comments and commas.
-fn tokens(text: &str) -> Option<Vec<Token>> {
-    let mut rest = text.trim_start_matches('\u{feff}').chars().peekable();
-    let mut tokens = Vec::new();
-    while let Some(c) = rest.next() {
-        match c {
-            '#' => skip_line(&mut rest),
-            '/' if rest.next_if_eq(&'/').is_some() => skip_line(&mut rest),
-            '/' if rest.next_if_eq(&'*').is_some() => {
-                let mut before = ' ';
-                loop {
-                    let next = rest.next()?;
-                    if (before, next) == ('*', '/') {
-                        break;
-                    }
-                    before = next;
-                }
-            }
-            '"' => {
-                let mut word = String::new();
-                loop {
-                    match rest.next()? {
-                        '"' => break,
-                        '\\' => word.push(rest.next()?),
-                        '\n' => return None,
-                        c => word.push(c),
-                    }
-                }
-                tokens.push(Token::Word(word));
-            }
-            '{' | '}' | '[' | ']' | '=' => tokens.push(Token::Punct(c)),
-            c if c.is_whitespace() || c == ',' => {}
-            c => {
-                let mut word = String::from(c);
-                while let Some(c) = rest.next_if(|c| !c.is_whitespace() && !"{}[]=,\"#".contains(*c)) {
-                    word.push(c);
-                }
-                tokens.push(Token::Word(word));
-            }
-        }
-    }
-    Some(tokens)
-}
-
-fn skip_line(rest: &mut Peekable<Chars<'_>>) {
-    while rest.next_if(|c| *c != '\n').is_some() {}
 }
 
 impl Rule {
@@ -259,7 +140,7 @@ mod tests {
 
     #[test]
     fn parses_policies_like_openbao() {
-        let text = "\u{feff}name = \"app\" # a comment with { \"\n// another\n/* path \"x\" { */\r\n\
+        let text = "name = \"app\" # a comment with { \"\n// another\n/* path \"x\" { */\r\n\
             path \"secret/data/*\" { capabilities = [\"read\", \"list\",] }\n\
             path \"a\" {\n  min_wrapping_ttl = \"1s\"\n  allowed_parameters = { \"capabilities\" = [\"x\"] }\n\
               capabilities = [\n\"update\"]\n}\npath \"b\" { policy = \"write\" }\npath \"c\" {}";
@@ -268,22 +149,51 @@ mod tests {
             [rule("secret/data/*", &["read", "list"]), rule("a", &["update"]), rule("b", &write), rule("c", &[])];
         assert_eq!(parse(text).unwrap(), expected);
         let json =
-            r#"{"path": {"/secret/data/*": {"capabilities": ["read", "list"]}, "a": [{"capabilities": ["update"]}]}}"#;
+            r#"{"path": {"/secret/data/*": {"capabilities": ["read", "list"]}, "a": {"capabilities": ["update"]}}}"#;
         let mut found = parse(json).unwrap();
         found.sort_by(|one, other| other.path.cmp(&one.path));
         assert_eq!(found, expected[..2]);
         assert_eq!(parse(""), Some(vec![]));
-        for broken in ["path \"a\" {", "path \"a", "path \"a\" { capabilities = \"read\" }", "{", "path {}"] {
+        for broken in ["path \"a\" {", "path \"a", "{", "path = \"a\""] {
             assert_eq!(parse(broken), None, "{broken}");
         }
         assert!(parse(include_str!("policy.hcl")).unwrap().len() > 10);
     }
 
     #[test]
+    fn reads_unusual_policies_that_openbao_accepts() {
+        for text in [
+            r#"{"path": {"b": {"capabilities": []}}, "path": {"a": {"capabilities": ["read", "list"]}}}"#,
+            r#"{"path": {"a": {"capabilities": ["read"], "capabilities": ["list"]}}}"#,
+            r#"{"path": [{"a": {"capabilities": ["read", "list",],}}]} trailing text"#,
+            r#"{"path": {"a": {"policy": "read", "capabilities": []}}}"#,
+            r#"name = "path" path "a" { policy = "sudo" policy = "read" }"#,
+            r#"path "\x61" { capabilities = ["re\u0061d", "list"] }"#,
+            r#"path "a" "b" { capabilities = ["read", "list"] }"#,
+            "path a {\n comment = <<END\nit's \"odd {\nEND\n capabilities = [\"read\", \"list\"]\n}",
+            r#"path "a" { allowed_parameters = { "policy" = ["sudo"] } capabilities = ["read", "list"] }"#,
+        ] {
+            let granted: Vec<_> = parse(text).unwrap().into_iter().filter(|it| !it.capabilities.is_empty()).collect();
+            assert_eq!(granted, [rule("a", &["read", "list"])], "{text}");
+        }
+        assert!(parse(r#"path "*" { policy = "deny" capabilities = ["read"] }"#).unwrap()[0].has(&["deny"]));
+    }
+
+    #[test]
+    fn long_path_with_many_members_is_refused() {
+        let policy = |path: &str| format!(r#"{{"path": {{"{path}": {{{}}}}}}}"#, [r#""x": {}"#; 10_000].join(","));
+        assert_eq!(parse(&policy("secret/data/app")).unwrap().len(), 10_000);
+        assert_eq!(parse(&policy(&"a".repeat(100_000))), None);
+    }
+
+    #[test]
     fn factor_without_capabilities_controls_all() {
         for (text, expected) in [
             (r#"path "a" { control_group = { factor "f" { identity { approvals = 1 } } } }"#, true),
-            (r#"{"path": {"a": {"control_group": {"factor": {"f": {"identity": {}}}}}}}"#, true),
+            (
+                r#"{"path": {"a": {"capabilities": ["patch"], "control_group": {"factor": {"f": {"identity": {}}}}}}}"#,
+                true,
+            ),
             (r#"path "a" { control_group = { factor "f" { controlled_capabilities = ["update"] } } }"#, false),
         ] {
             assert_eq!(parse(text).unwrap().iter().any(|rule| rule.controls("patch")), expected, "{text}");

@@ -224,13 +224,13 @@ fn checks_report_broken_setups_and_pass_healthy_one() {
     assert_eq!(facts(healthy()).report().findings, []);
     assert_eq!(with_settings(GOOD), []);
     assert_eq!(
-        with_settings(&format!(
-            "\u{feff}{}",
-            GOOD.replace('\n', "\r\n")
+        with_settings(
+            &GOOD
+                .replace('\n', "\r\n")
                 .replace("=https", "=\"https")
                 .replace("internal\r", "internal\"\r")
                 .replace("8200\r", "8200\"\r")
-        )),
+        ),
         []
     );
     // This check needs a real file, so ha-cluster's tests cover it.

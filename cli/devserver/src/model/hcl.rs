@@ -1,12 +1,9 @@
-//! A parser for policies in HCL or JSON.
+//! Converts the syntax tree of a policy into its rules.
 //! Constraints that the model doesn't enforce are rejected, so that a test can't pass because a constraint was
 //! ignored. A rule with a template is accepted, but never matches.
 
-mod lexer;
-mod syntax;
-
 use super::policy::{Capabilities, Rule};
-use syntax::{Entry, Node, Value};
+use crate::hcl::{self, Entry, Node, Value, with_key};
 
 /// The attributes of a `path` block that the model supports.
 const ATTRIBUTES: [&str; 3] = ["capabilities", "policy", "comment"];
@@ -27,7 +24,7 @@ const CONSTRAINTS: [&str; 10] = [
 
 /// Parses a policy into its rules.
 pub(crate) fn parse(source: &str) -> Result<Vec<Rule>, String> {
-    let entries = syntax::parse(source)?;
+    let entries = hcl::parse(source)?;
     check_keys(&entries, &["name", "path"])?;
     for name in with_key(&entries, "name") {
         text(&name.value, "name")?;
@@ -91,10 +88,6 @@ fn capabilities(attributes: &[Entry]) -> Result<Capabilities, String> {
         all = all.and(Capabilities::named(name).ok_or_else(|| format!("invalid capability {name:?}"))?);
     }
     Ok(all)
-}
-
-fn with_key<'a>(entries: &'a [Entry], key: &'a str) -> impl Iterator<Item = &'a Entry> {
-    entries.iter().filter(move |entry| entry.key == key)
 }
 
 /// Fails with a list of the entries whose key isn't `allowed`.

@@ -9,7 +9,7 @@ pub(super) enum Format {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Position {
+pub(crate) struct Position {
     pub(super) line: usize,
     column: usize,
 }

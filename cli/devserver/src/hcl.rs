@@ -1,35 +1,51 @@
-//! Parses HCL and JSON into the same tree, so that one set of checks applies to both.
+//! Parses a policy in HCL 1 or JSON into one kind of tree. Rust's HCL crates parse HCL 2, whose syntax differs.
+//!
+//! It is public for `baokit::doctor`, which applies its own rules to the tree, and isn't part of the stable API.
 
-use super::lexer::{Format, Lexer, Position, Token};
+mod lexer;
+
+use self::lexer::{Format, Lexer, Position, Token};
 
 /// The parser recurses, so nesting is limited. A policy needs fewer than ten levels.
 const MAX_DEPTH: usize = 64;
 
+/// In JSON, each member of an object gets a copy of the object's labels. This limits their total size, in bytes.
+const MAX_COPIED_LABELS: usize = 16 * 1024 * 1024;
+
 /// An attribute such as `policy = "read"`, or a block such as `path "a" { … }`.
-pub(super) struct Entry {
-    pub(super) key: String,
-    pub(super) labels: Vec<String>,
+pub struct Entry {
+    /// The attribute's name, or the block's type.
+    pub key: String,
+    /// The names between the key and the value.
+    pub labels: Vec<String>,
     /// The line of the `=` or `:`. OpenBao reports 0 for a block.
-    pub(super) line: usize,
-    pub(super) value: Node,
+    pub(crate) line: usize,
+    /// The attribute's value, or the block's body.
+    pub value: Node,
 }
 
-pub(super) struct Node {
-    pub(super) value: Value,
+/// A value and its position.
+pub struct Node {
+    /// The value.
+    pub value: Value,
     /// Where the value starts. OpenBao reports no positions in JSON.
-    pub(super) position: Option<Position>,
+    pub(crate) position: Option<Position>,
 }
 
-pub(super) enum Value {
+/// A value in a policy.
+pub enum Value {
     /// A string or a number. JSON's `null` is an empty string.
     Text(String),
+    /// `true` or `false`.
     Bool,
+    /// A list.
     List(Vec<Node>),
+    /// An object or a block's body. Keys may repeat.
     Object(Vec<Entry>),
 }
 
 /// Returns the top-level entries of a policy.
-pub(super) fn parse(source: &str) -> Result<Vec<Entry>, String> {
+pub fn parse(source: &str) -> Result<Vec<Entry>, String> {
     let format = if source.trim_start().starts_with('{') { Format::Json } else { Format::Hcl };
     let mut parser = Parser { lexer: Lexer::new(source, format), format, depth: 0 };
     if format == Format::Hcl {
@@ -37,11 +53,14 @@ pub(super) fn parse(source: &str) -> Result<Vec<Entry>, String> {
     }
     // Skip the opening brace. Like OpenBao, ignore anything after the closing one.
     parser.lexer.token()?;
-    let mut entries = Vec::new();
-    for member in parser.json_entries()? {
-        push_as_blocks(member, &mut entries);
-    }
-    Ok(entries)
+    let mut blocks = Blocks::default();
+    parser.json_entries()?.into_iter().try_for_each(|member| blocks.push(member))?;
+    Ok(blocks.entries)
+}
+
+/// Returns the entries that have `key`.
+pub fn with_key<'a>(entries: &'a [Entry], key: &'a str) -> impl Iterator<Item = &'a Entry> {
+    entries.iter().filter(move |entry| entry.key == key)
 }
 
 struct Parser<'a> {
@@ -165,23 +184,36 @@ fn expected_key(token: &Token, at: Position) -> String {
     format!("At {at}: expected: IDENT | STRING | ASSIGN | LBRACE got: {}", token.name())
 }
 
-/// Adds a JSON member in the shape that it would have in HCL. Both `"path": {"a": {…}, "b": {…}}` and
-/// `"path": [{"a": {…}}, {"b": {…}}]` become the blocks `path "a" {…}` and `path "b" {…}`.
-fn push_as_blocks(entry: Entry, entries: &mut Vec<Entry>) {
-    let is_object = |node: &Node| matches!(node.value, Value::Object(_));
-    let Entry { key, labels, line, value } = entry;
-    match value.value {
-        Value::List(items) if !items.is_empty() && items.iter().all(is_object) => {
-            for value in items {
-                push_as_blocks(Entry { key: key.clone(), labels: labels.clone(), line, value }, entries);
-            }
+/// The members of a JSON policy, in the shape that they would have in HCL.
+#[derive(Default)]
+struct Blocks {
+    entries: Vec<Entry>,
+    copied: usize,
+}
+
+impl Blocks {
+    /// Adds a member. Both `"path": {"a": {…}, "b": {…}}` and `"path": [{"a": {…}}, {"b": {…}}]` become the blocks
+    /// `path "a" {…}` and `path "b" {…}`.
+    fn push(&mut self, Entry { key, labels, line, value }: Entry) -> Result<(), String> {
+        self.copied += labels.iter().chain([&key]).map(|name| size_of::<String>() + name.len()).sum::<usize>();
+        if self.copied > MAX_COPIED_LABELS {
+            return Err("this many blocks under such long names are not modelled by the dev server".to_owned());
         }
-        Value::Object(members) if !members.is_empty() && members.iter().all(|member| is_object(&member.value)) => {
-            for member in members {
-                let labels = labels.iter().cloned().chain([member.key]).collect();
-                push_as_blocks(Entry { key: key.clone(), labels, line, value: member.value }, entries);
+        let is_object = |node: &Node| matches!(node.value, Value::Object(_));
+        match value.value {
+            Value::List(items) if !items.is_empty() && items.iter().all(is_object) => {
+                for value in items {
+                    self.push(Entry { key: key.clone(), labels: labels.clone(), line, value })?;
+                }
             }
+            Value::Object(members) if !members.is_empty() && members.iter().all(|member| is_object(&member.value)) => {
+                for member in members {
+                    let labels = labels.iter().cloned().chain([member.key]).collect();
+                    self.push(Entry { key: key.clone(), labels, line, value: member.value })?;
+                }
+            }
+            _ => self.entries.push(Entry { key, labels, line, value }),
         }
-        _ => entries.push(Entry { key, labels, line, value }),
+        Ok(())
     }
 }
