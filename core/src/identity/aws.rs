@@ -1,8 +1,9 @@
 //! Signs the `sts:GetCallerIdentity` request with which the `aws` auth method verifies an IAM identity.
 
-use std::fmt::{self, Write};
+use std::fmt;
 use std::time::{Duration, UNIX_EPOCH};
 
+use base16ct::lower::encode_string as hex;
 use base64ct::{Base64, Encoding};
 use hmac::{Hmac, KeyInit, Mac};
 use secrecy::{ExposeSecret, SecretString};
@@ -110,12 +111,4 @@ impl AwsLogin {
         let body = SecretValue::from(json_object(fields.into_iter().chain(self.role.clone().map(|it| ("role", it)))));
         Some(str::from_utf8(&to_json(body.expose()).ok()?).ok()?.into())
     }
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::new(), |mut text, byte| {
-        // Writing to a string can't fail.
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
 }

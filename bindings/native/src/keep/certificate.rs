@@ -1,6 +1,5 @@
 //! Serves a kept certificate to rustls, or as a file.
 
-use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -13,6 +12,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
+use tempfile::NamedTempFile;
 use tokio::sync::watch;
 use zeroize::Zeroizing;
 
@@ -150,16 +150,11 @@ async fn write(path: &Path, value: &KeptValue) -> Result<u64> {
     written.unwrap_or_else(Err).map(|()| value.generation).map_err(failure)
 }
 
-/// Writes a temporary file beside `path`, and renames it.
+/// Writes a temporary file beside `path`, with mode 0600, and renames it.
 fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
-    let mut suffix = [0; 8];
-    baokit_os::random(&mut suffix).map_err(|_| io::Error::other("the system's random source failed"))?;
-    let temporary = path.with_extension(format!("{:016x}.tmp", u64::from_ne_bytes(suffix)));
-    let mut options = OpenOptions::new();
-    #[cfg(unix)]
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    let mut file = options.write(true).create_new(true).open(&temporary)?;
-    let written = file.write_all(content).and_then(|()| file.sync_all());
-    drop(file);
-    written.and_then(|()| fs::rename(&temporary, path)).inspect_err(|_| drop(fs::remove_file(&temporary)))
+    let mut file = NamedTempFile::new_in(path.parent().unwrap_or(path))?;
+    file.write_all(content)?;
+    file.as_file().sync_all()?;
+    file.persist(path)?;
+    Ok(())
 }

@@ -1,10 +1,12 @@
 //! Raft administration: members, autopilot and snapshots.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io;
+use std::path::Path;
 
 use baokit_core::sys::Join;
 use baokit_core::{Code, Error};
+use tempfile::NamedTempFile;
 
 use super::table::{Handle, operations};
 use crate::host::FfiHost;
@@ -55,9 +57,9 @@ operations! {
     set_autopilot_configuration(configuration: AutopilotConfiguration) -> () =
         raft.set_autopilot_configuration(&configuration.into());
 
-    /// Saves a snapshot of the cluster's storage to `file`. Writes a `.part` file first, so an older snapshot is kept
-    /// until the new one is complete. The snapshot contains every secret, encrypted with a key that the unseal key
-    /// protects.
+    /// Saves a snapshot of the cluster's storage to `file`. Only the owner can read the file, and an older
+    /// snapshot is kept until the new one is complete. The snapshot contains every secret, encrypted with a key that
+    /// the unseal key protects.
     snapshot(file: String) -> () = snapshot(raft, &file);
 
     /// Restores one of this cluster's snapshots. All writes since the snapshot are lost, and their version numbers will
@@ -69,20 +71,12 @@ operations! {
 }
 
 async fn snapshot(raft: baokit_core::sys::Raft<'_, FfiHost>, file: &str) -> Result<(), Error> {
-    let path = format!("{file}.part");
-    let writer = File::create(&path).map_err(|error| io_error(&path, &error))?;
-    let part = PartialFile(path);
-    raft.snapshot(writer).await?;
-    fs::rename(&part.0, file).map_err(|error| io_error(file, &error))
-}
-
-/// An incomplete snapshot file, removed if the snapshot fails or is cancelled.
-struct PartialFile(String);
-
-impl Drop for PartialFile {
-    fn drop(&mut self) {
-        let _ = fs::remove_file(&self.0);
-    }
+    let failure = |error| io_error(file, &error);
+    let path = Path::new(file);
+    // The name is dropped here if the call fails or is cancelled, even if the transport still holds the file.
+    let (writer, temporary) = NamedTempFile::new_in(path.parent().unwrap_or(path)).map_err(failure)?.into_parts();
+    raft.snapshot(writer).await?.sync_all().map_err(failure)?;
+    temporary.persist(path).map_err(|error| failure(error.error))
 }
 
 fn io_error(file: &str, error: &io::Error) -> Error {

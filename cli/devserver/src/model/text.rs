@@ -1,19 +1,16 @@
 //! Go-compatible formatting of RFC 3339 timestamps, and formatting and parsing of durations.
 
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
+
+/// The end of the year 9999, after which RFC 3339 has no dates.
+const LAST_SECOND: u64 = 253_402_300_799;
 
 /// Formats a Unix time as RFC 3339 in UTC, with up to nine fractional digits and no trailing zeros.
 pub(crate) fn rfc3339(at: Duration) -> String {
-    let seconds = at.as_secs();
-    let (year, month, day) = civil(seconds / 86_400);
-    let (hour, minute, second) = (seconds / 3600 % 24, seconds / 60 % 60, seconds % 60);
-    let mut text = format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}");
-    if at.subsec_nanos() > 0 {
-        let nanos = format!(".{:09}", at.subsec_nanos());
-        text.push_str(nanos.trim_end_matches('0'));
-    }
-    text.push('Z');
-    text
+    let whole_seconds = UNIX_EPOCH + Duration::from_secs(at.as_secs().min(LAST_SECOND));
+    let time = humantime::format_rfc3339_seconds(whole_seconds).to_string();
+    let fraction = format!(".{:09}", at.subsec_nanos());
+    format!("{}{}Z", time.trim_end_matches('Z'), fraction.trim_end_matches('0').trim_end_matches('.'))
 }
 
 /// Returns `true` if Go considers `c` printable. This excludes control, format and private-use characters,
@@ -25,19 +22,6 @@ pub(crate) fn is_printable(c: char) -> bool {
             | '\u{e000}'..='\u{f8ff}' | '\u{feff}' | '\u{fff9}'..='\u{fffb}'
     );
     c == ' ' || !(c.is_control() || c.is_whitespace() || hidden)
-}
-
-/// Converts days since 1970 to (year, month, day). Years start in March internally, so the leap day comes last.
-fn civil(days: u64) -> (u64, u64, u64) {
-    let days = days + 719_468;
-    let era = days / 146_097;
-    let day_of_era = days % 146_097;
-    let year_of_era = (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let shifted = (5 * day_of_year + 2) / 153;
-    let month = if shifted < 10 { shifted + 3 } else { shifted - 9 };
-    let year = era * 400 + year_of_era + u64::from(month <= 2);
-    (year, month, day_of_year - (153 * shifted + 2) / 5 + 1)
 }
 
 /// Formats seconds as a Go duration: `1h30m5s`, `30m0s`, `0s`.
@@ -117,6 +101,7 @@ mod tests {
         assert_eq!(rfc3339(Duration::new(951_782_400, 120_000_000)), "2000-02-29T00:00:00.12Z");
         assert_eq!(rfc3339(Duration::new(1_795_484_439, 5)), "2026-11-24T01:40:39.000000005Z");
         assert_eq!(rfc3339(Duration::new(4_102_444_799, 0)), "2099-12-31T23:59:59Z");
+        assert_eq!(rfc3339(Duration::from_secs(u64::MAX)), "9999-12-31T23:59:59Z");
     }
 
     #[test]

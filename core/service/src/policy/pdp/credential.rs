@@ -119,12 +119,6 @@ async fn fetch<H: Host>(host: &H, settings: &PdpSettings) -> Result<(SecretStrin
 fn form(text: &str) -> Zeroizing<String> {
     // Preallocate, since reallocating would leave copies of the secret in memory.
     let mut out = Zeroizing::new(String::with_capacity(text.len() * 3));
-    for byte in text.bytes() {
-        match byte {
-            b'0'..=b'9' | b'A'..=b'Z' | b'a'..=b'z' | b'*' | b'-' | b'.' | b'_' => out.push(char::from(byte)),
-            b' ' => out.push('+'),
-            _ => out.push_str(&format!("%{byte:02X}")),
-        }
-    }
+    out.extend(form_urlencoded::byte_serialize(text.as_bytes()));
     out
 }

@@ -270,7 +270,7 @@ impl Files {
         };
         let checksums = String::from_utf8_lossy(&checksums);
         let is_listed = |name: &str, hash: &[u8]| {
-            let hex: String = hash.iter().map(|byte| format!("{byte:02x}")).collect();
+            let hex = base16ct::lower::encode_string(hash);
             checksums.lines().any(|line| line.split_whitespace().eq([hex.as_str(), name]))
         };
         if !is_listed("meta.json", &Sha256::digest(&meta_json)) {

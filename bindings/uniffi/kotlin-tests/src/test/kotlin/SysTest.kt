@@ -14,6 +14,7 @@ import org.junit.jupiter.api.Test
 import org.junit.jupiter.api.Timeout
 import java.io.File
 import java.nio.file.Files
+import java.nio.file.attribute.PosixFilePermissions
 import kotlin.time.Duration.Companion.minutes
 import kotlin.time.Duration.Companion.seconds
 
@@ -116,20 +117,24 @@ class SysTest {
         sys.revokeLease(lease)
         checkUserpassLogin(client, first)
 
-        val file = File.createTempFile("baokit", ".snapshot")
+        val folder = Files.createTempDirectory("baokit").toFile()
+        val file = File(folder, "raft.snapshot")
         try {
             sys.putPolicy("app", POLICY)
             raft.snapshot(file.path)
             assertTrue(file.length() > 1024)
+            if ("posix" in file.toPath().fileSystem.supportedFileAttributeViews()) {
+                assertEquals("rw-------", PosixFilePermissions.toString(Files.getPosixFilePermissions(file.toPath())))
+            }
             sys.deletePolicy("app")
             raft.restore(file.path, timeout = 1.minutes)
             until { sys.policy("app") == POLICY }
             assertEquals("LOCAL_IO", codeOf { raft.restoreForce("${file.path}.none") })
             assertEquals("LOCAL_IO", codeOf { raft.snapshot("${file.path}/none") })
             val refused = Client(url = first, token = "none").use { codeOf { it.sys().raft().snapshot(file.path) } }
-            assertEquals("AUTHENTICATION_FAILED" to false, refused to File("${file.path}.part").exists())
+            assertEquals("AUTHENTICATION_FAILED" to listOf(file), refused to folder.listFiles()?.toList())
         } finally {
-            file.delete()
+            folder.deleteRecursively()
         }
         val leader = sys.at(first)
         leader.raft().removePeer("two")
