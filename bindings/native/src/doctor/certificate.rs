@@ -67,3 +67,19 @@ pub(super) fn latest_ca(settings: &Settings) -> Option<Certificate> {
     let cas = CertificateDer::pem_slice_iter(&text).filter_map(|der| Certificate::parse(path, &der.ok()?));
     cas.max_by_key(|certificate| certificate.end)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Provider, SettingsBuilder};
+
+    #[test]
+    fn ca_file_may_have_a_byte_order_mark() {
+        let pem = rcgen::generate_simple_self_signed([]).unwrap().cert.pem();
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, format!("\u{feff}{pem}")).unwrap();
+        let path = file.path().to_str().unwrap();
+        let builder = SettingsBuilder::new(Provider::OpenBao).url("https://127.0.0.1:1").token("token").ca_path(path);
+        assert_eq!(latest_ca(&builder.build().unwrap()).unwrap().of, path);
+    }
+}

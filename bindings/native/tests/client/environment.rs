@@ -100,6 +100,10 @@ async fn tls_variables_are_honoured() {
     );
     let absent = with(&[("OPENBAO_CACERT", "/absent/ca.pem")]);
     assert!(absent.contains("INVALID_SETTING") && absent.contains("/absent/ca.pem"), "{absent}");
+    if cfg!(unix) {
+        let endless = with(&[("OPENBAO_CACERT", "/dev/zero")]);
+        assert!(endless.contains("INVALID_SETTING") && endless.contains("longer than 16 MiB"), "{endless}");
+    }
     assert!(
         child("environment::child_main", &[]).contains("MISSING_SETTING"),
         "an empty environment names what is missing"

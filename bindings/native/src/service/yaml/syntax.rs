@@ -1,13 +1,31 @@
-//! Finds unquoted values that YAML reads as syntax. The deserializer would silently turn `!Xy7pass`, `&Xy7pass` and
-//! `#Xy7pass` into null.
+//! Finds what the deserializer would get wrong. It would silently turn the unquoted values `!Xy7pass`, `&Xy7pass` and
+//! `#Xy7pass` into null, and run out of memory on nested anchors.
 
 use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle, Tag};
 
-/// Returns the problem and line number of the first value that would be misread. Stops at a syntax error, which the
-/// deserializer reports.
+/// The deserializer copies each event once for every anchor around it. serde-saphyr has a budget for those copies only
+/// since 1.2, which needs a newer compiler than ours.
+const MAX_COPIED_EVENTS: usize = 250_000;
+
+/// Returns the first problem and its line number. Stops at a syntax error, which the deserializer reports.
 pub(super) fn find_misread(text: &str) -> Option<(&'static str, usize)> {
     let (mut after_scalar, mut scalar_line) = ("", 0);
+    // For each open map or list, the number of anchors on it and around it.
+    let mut anchors = Vec::new();
+    let mut copies = 0;
     for (event, span) in Parser::new_from_str(text).map_while(Result::ok) {
+        let around = anchors.last().copied().unwrap_or(0);
+        match event {
+            Event::MappingStart(_, id, _) | Event::SequenceStart(_, id, _) => {
+                anchors.push(around + usize::from(id != 0))
+            }
+            Event::MappingEnd | Event::SequenceEnd => _ = anchors.pop(),
+            _ => {}
+        }
+        copies += around;
+        if copies > MAX_COPIED_EVENTS {
+            return Some(("too many values inside anchors; remove the anchors that no alias uses", span.start.line()));
+        }
         if event.tag().is_some_and(|tag| !is_known(tag)) {
             let line = span.tag_start().unwrap_or(span.start).line();
             return Some(("an unknown tag; quote a value that starts with !", line));
