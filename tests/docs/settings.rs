@@ -2,7 +2,6 @@
 //! checked by, running the settings parser.
 
 mod declarations;
-mod service;
 mod spring;
 
 use std::cell::RefCell;
@@ -10,8 +9,9 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use baokit_core::config::table::{DefaultValue, Group, SETTINGS, Setting};
-use baokit_core::config::{Settings, SettingsBuilder};
+use baokit_core::config::{Settings, SettingsBuilder, VariableNames};
 use baokit_core::uri::Provider;
+use baokit_service::settings::table as service;
 
 use crate::Table;
 use crate::entry::{code_list, entry, sentence};
@@ -24,6 +24,14 @@ const GROUPS: [(&str, Group); 6] = [
     ("load", Group::Load),
     ("tenant", Group::Tenant),
     ("cache-options", Group::Cache),
+];
+
+const SERVICE_GROUPS: [(&str, service::Group); 5] = [
+    ("enforced", service::Group::Enforced),
+    ("tokens", service::Group::Tokens),
+    ("pdp", service::Group::Pdp),
+    ("audit", service::Group::Audit),
+    ("providers", service::Group::Providers),
 ];
 
 type Lookup<'a> = &'a dyn Fn(&str) -> Option<String>;
@@ -115,7 +123,7 @@ impl Reader {
             DefaultValue::Literal(value) => {
                 let first = variables[0];
                 assert_eq!(self.with(first, value), (self.read)(&|_| None), "{value} is not the default of {first}");
-                format!("`{value}`")
+                if value.is_empty() { "none".to_owned() } else { format!("`{value}`") }
             }
         };
         let facts = [
@@ -184,12 +192,11 @@ pub fn service_tables() -> Vec<Table> {
         service.looked_up.extend(text.split('"').skip(1).step_by(2).filter(is_name).map(str::to_owned));
     }
     let (mut tables, mut documented) = (vec![("secrets-api", binary_settings())], Vec::new());
-    for (name, rows) in service::TABLES {
+    for (name, group) in SERVICE_GROUPS {
         let mut entries = Vec::new();
-        for (variables, default, meaning) in rows {
-            let variables: Vec<_> = variables.split(' ').collect();
-            entries.push(service.entry(&variables, &[], meaning, *default));
-            documented.extend(variables);
+        for setting in service::SETTINGS.iter().filter(|setting| setting.group == group) {
+            entries.push(service.entry(setting.variables, &[], setting.doc, setting.default));
+            documented.extend(setting.variables.iter().copied());
         }
         tables.push((name, entries.join("\n")));
     }
@@ -264,4 +271,16 @@ fn help_entry(name: &str, help: &str) -> String {
         }
     }
     entry(name, &sentences.join(" "), &[("Default", default), ("Limits", limits)])
+}
+
+#[test]
+fn names_from_the_table_are_those_that_a_client_reads() {
+    let looked_up = RefCell::new(BTreeSet::new());
+    for provider in [Provider::OpenBao, Provider::HashiCorp] {
+        drop(SettingsBuilder::from_lookup(provider, |key| {
+            looked_up.borrow_mut().insert(key.trim_start_matches('\u{feff}').to_owned());
+            None
+        }));
+    }
+    assert_eq!(BTreeSet::from_iter(VariableNames::all()), looked_up.into_inner());
 }

@@ -90,6 +90,23 @@ impl<'a> VariableNames<'a> {
         Self(Variables { lookup, prefixes })
     }
 
+    /// Returns every variable that a client for either product reads. Names may repeat.
+    pub fn all() -> impl Iterator<Item = String> {
+        let expand = |name: &str, has_own_prefix_only: bool| -> Vec<String> {
+            let prefixes: &[&str] = match name {
+                _ if has_own_prefix_only => &["OPENBAO", "HASHICORP"],
+                "*_ADDR" => &["BAO", "VAULT"],
+                _ => &["OPENBAO", "HASHICORP", "BAO", "VAULT"],
+            };
+            prefixes.iter().map(|prefix| name.replace('*', prefix)).collect()
+        };
+        let settings = SETTINGS.iter().flat_map(move |setting| {
+            setting.variables.iter().flat_map(move |name| expand(name, setting.has_own_prefix_only))
+        });
+        let ignored = IGNORED_VARIABLES.iter().flat_map(move |(name, _)| expand(&format!("*_{name}"), false));
+        settings.chain(ignored).chain([GITHUB_URL, GITHUB_TOKEN].map(str::to_owned))
+    }
+
     /// Returns the variable with `suffix` that the client uses, if any is set.
     #[must_use]
     pub fn in_use(&self, suffix: &str) -> Option<String> {
@@ -169,6 +186,8 @@ impl Variables<'_> {
     }
 }
 
+const GITHUB_URL: &str = "ACTIONS_ID_TOKEN_REQUEST_URL";
+const GITHUB_TOKEN: &str = "ACTIONS_ID_TOKEN_REQUEST_TOKEN";
 pub(super) const CLIENT_CERT_VARIABLES: &[&str] = &["*_CLIENT_CERT", "*_CLIENT_CERT_BYTES"];
 pub(super) const CLIENT_KEY_VARIABLES: &[&str] = &["*_CLIENT_KEY", "*_CLIENT_KEY_BYTES"];
 
@@ -278,8 +297,8 @@ pub(super) fn read_own_prefix_only(draft: &mut Draft, variables: &Variables<'_>,
 /// Reads the `identity` setting, and the variables that a GitHub Actions job needs to request its identity token.
 pub(super) fn read_identity(draft: &mut Draft, variables: &Variables<'_>, setting: &Setting) -> Result<()> {
     // Read GitHub's variables even if `*_IDENTITY` is unset, because code may set the `identity` option later.
-    draft.login.github_url = variables.get_non_empty("ACTIONS_ID_TOKEN_REQUEST_URL");
-    draft.login.github_token = variables.get_non_empty("ACTIONS_ID_TOKEN_REQUEST_TOKEN");
+    draft.login.github_url = variables.get_non_empty(GITHUB_URL);
+    draft.login.github_token = variables.get_non_empty(GITHUB_TOKEN);
     read_own_prefix_only(draft, variables, setting)
 }
 

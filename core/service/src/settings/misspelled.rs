@@ -1,12 +1,10 @@
 //! Detects misspelled setting names. With `SECRET_POLICY`, for example, the service would run without its rules.
 
-use std::cell::RefCell;
 use std::collections::BTreeSet;
 
-use baokit_core::config::{SettingsBuilder, parse};
-use baokit_core::uri::Provider;
+use baokit_core::config::{VariableNames, parse};
 
-use super::Settings;
+use super::table::SETTINGS;
 
 /// Variables of other software that resemble a setting.
 const UNRELATED: [&str; 3] = ["BAO_UI", "VAULT_UI", "OPENBAO_UI"];
@@ -54,26 +52,9 @@ fn typo_distance(variable: &str, setting: &str) -> Option<usize> {
     Some(strsim::osa_distance(variable, setting)).filter(|edits| *edits <= max_edits)
 }
 
-/// Returns the variables of the client and the service. They are collected by recording lookups, so that there is no
-/// second list to maintain.
+/// Returns the variables of the client and the service.
 #[must_use]
 pub fn names() -> BTreeSet<String> {
-    // Added explicitly, because looking it up needs a client.
-    let names = RefCell::new(BTreeSet::from(["SECRETS_STORE".to_owned()]));
-    let lookup = |name: &str| {
-        if !name.starts_with('\u{feff}') {
-            names.borrow_mut().insert(name.to_owned());
-        }
-        // Supply these values so that the settings that depend on them are looked up too.
-        match name {
-            "ENABLE_AUTHORIZATION" | "VAULT_ENABLE_FALLBACK" => Some("true".to_owned()),
-            "PDP_URL" => Some("https://localhost".to_owned()),
-            _ => None,
-        }
-    };
-    for provider in [Provider::OpenBao, Provider::HashiCorp] {
-        drop(SettingsBuilder::from_lookup(provider, lookup));
-    }
-    drop(Settings::from_lookup(lookup));
-    names.into_inner()
+    let own = SETTINGS.iter().flat_map(|setting| setting.variables).map(|name| (*name).to_owned());
+    VariableNames::all().chain(own).collect()
 }
