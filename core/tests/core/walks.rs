@@ -11,9 +11,7 @@ use baokit_core::{Client, Code, Walk};
 use baokit_devserver::model::Model;
 use serde_json::json as value;
 
-use crate::scenario::{
-    CANARY_TOKEN, Reply, SECOND, World, errors, json, leader_status, modelled, permission_denied, retry_after,
-};
+use crate::scenario::{CANARY_TOKEN, Reply, SECOND, World, errors, json, leader_status, modelled, permission_denied};
 
 const ROOT: &str = "openbao+kv2://secret/";
 const TRIP: Duration = Duration::from_millis(100);
@@ -59,7 +57,8 @@ impl Server {
             let requests = requests_by_second.entry(seen.at.as_secs()).or_default();
             *requests += 1;
             let reply = if *requests > rate {
-                retry_after(errors(429, "rate limit quota exceeded"), "1")
+                // By default, OpenBao's quotas send no `Retry-After`.
+                errors(429, "rate limit quota exceeded")
             } else if (self.is_denied)(target) {
                 permission_denied()
             } else {
@@ -208,19 +207,21 @@ fn search_decides_on_a_scan_after_one_round() {
     for paths in [small_folders, large_subfolders] {
         let (world, client) = Server { is_denied: |_| false, ..HEALTHY }.start(&paths).and_client(1);
         assert_eq!(world.run(client.search(ROOT, "db")).unwrap().uris.len(), paths.len());
-        assert_eq!(cost(&world), (5, 2 * (1 + 12) + 1), "two requests for each folder of the sample, and the scan");
+        assert_eq!(cost(&world), (3, 1 + 12 + 1), "the root, one round, and the scan");
     }
 }
 
 #[test]
 fn search_and_walk_succeed_under_a_quota_of_twenty_requests_a_second() {
-    let (world, client) = HEALTHY.start_with_quota(&tree(), 20).and_client(1);
-    let found = world.run(client.search(ROOT, "prod")).unwrap();
-    assert_eq!((found.uris.len(), found.is_complete), (50, true));
-    let rejected = world.seen().len() - (2 * FOLDERS + 1);
-    assert!((1..=40).contains(&rejected), "{rejected} requests exceeded the quota");
+    for server in [HEALTHY, Server { latency: |_| Duration::from_millis(5), ..HEALTHY }] {
+        let (world, client) = server.start_with_quota(&tree(), 20).and_client(1);
+        let found = world.run(client.search(ROOT, "prod")).unwrap();
+        assert_eq!((found.uris.len(), found.is_complete), (50, true));
+        let rejected = world.seen().len() - (2 * FOLDERS + 1);
+        assert!((1..FOLDERS / 2).contains(&rejected), "{rejected} requests exceeded the quota");
 
-    assert_eq!(finish(&world, &client, client.walk(ROOT).unwrap()), tree());
+        assert_eq!(finish(&world, &client, client.walk(ROOT).unwrap()), tree());
+    }
 }
 
 #[test]
@@ -238,7 +239,7 @@ fn concurrent_searches_share_a_quarter_of_the_slots() {
 fn each_slow_round_halves_the_width() {
     let world = Server { latency: |_| SECOND, ..HEALTHY }.start(&tree());
     walk_tree(&world, 50);
-    assert_eq!(trips(&world)[..6], [1, 12, 6, 3, 1, 1], "the root's slow list alone changes nothing");
+    assert_eq!(trips(&world)[..7], [1, 12, 6, 3, 2, 1, 1], "the root's slow list alone changes nothing");
 
     let world = Server { latency: |_| Duration::from_millis(999), ..HEALTHY }.start(&tree());
     assert_eq!(walk_tree(&world, 50), (12, 15));
