@@ -153,7 +153,8 @@ def measure(kind, role):
 def test_the_import_is_quick():
     """At most half of hvac's, each the best of several fresh processes, without Python's own start."""
     require_packages("hvac")
-    program = "import sys, time; t = time.perf_counter(); import {}; print(time.perf_counter() - t)"
+    # Wall time would include whatever else the machine runs.
+    program = "import sys, time; t = time.process_time(); import {}; print(time.process_time() - t)"
 
     def best(name):
         runs = [subprocess.run([sys.executable, "-c", program.format(name)], capture_output=True, text=True, check=True)
