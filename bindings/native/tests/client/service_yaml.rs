@@ -278,7 +278,7 @@ async fn policy_loads_from_yaml_file_or_inline_json() {
 }
 
 #[tokio::test]
-async fn many_anchors_are_accepted_unless_they_nest_around_many_values() {
+async fn many_anchors_are_accepted_unless_they_nest_deeply() {
     let services: String = (0..1000).map(|number| format!("  s{number}: &s{number} {{ token: one }}\n")).collect();
     let flat = File::new("flat-anchors", format!("secret: &all\n{services}"));
     assert_eq!(value(&flat.strategy(), "yaml://secret/s999#token").await, json!("one"));
@@ -286,5 +286,5 @@ async fn many_anchors_are_accepted_unless_they_nest_around_many_values() {
     let opening: String = (0..90).map(|number| format!("&a{number} [")).collect();
     let nested = File::new("nested-anchors", format!("secret: {opening}{}{}", "1,".repeat(100_000), "]".repeat(90)));
     let error = nested.strategy().read("yaml://secret/app", None).await.unwrap_err().to_string();
-    assert!(error.contains("too many values inside anchors"), "{error}");
+    assert!(error.contains("more than 5 anchors inside each other"), "{error}");
 }

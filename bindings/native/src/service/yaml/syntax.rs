@@ -3,16 +3,15 @@
 
 use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle, Tag};
 
-/// The deserializer copies each event once for every anchor around it. serde-saphyr has a budget for those copies only
+/// The deserializer copies each value once for every anchor around it. serde-saphyr has a budget for those copies only
 /// since 1.2, which needs a newer compiler than ours.
-const MAX_COPIED_EVENTS: usize = 250_000;
+const MAX_NESTED_ANCHORS: usize = 5;
 
 /// Returns the first problem and its line number. Stops at a syntax error, which the deserializer reports.
 pub(super) fn find_misread(text: &str) -> Option<(&'static str, usize)> {
     let (mut after_scalar, mut scalar_line) = ("", 0);
     // For each open map or list, the number of anchors on it and around it.
     let mut anchors = Vec::new();
-    let mut copies = 0;
     for (event, span) in Parser::new_from_str(text).map_while(Result::ok) {
         let around = anchors.last().copied().unwrap_or(0);
         match event {
@@ -22,9 +21,8 @@ pub(super) fn find_misread(text: &str) -> Option<(&'static str, usize)> {
             Event::MappingEnd | Event::SequenceEnd => _ = anchors.pop(),
             _ => {}
         }
-        copies += around;
-        if copies > MAX_COPIED_EVENTS {
-            return Some(("too many values inside anchors; remove the anchors that no alias uses", span.start.line()));
+        if around > MAX_NESTED_ANCHORS {
+            return Some(("more than 5 anchors inside each other; remove some", span.start.line()));
         }
         if event.tag().is_some_and(|tag| !is_known(tag)) {
             let line = span.tag_start().unwrap_or(span.start).line();
