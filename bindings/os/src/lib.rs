@@ -5,11 +5,13 @@
 
 mod clock;
 mod files;
+mod replacement;
 
 use baokit_core::http::{Failure, FailureKind};
 
 pub use clock::now;
 pub use files::{open_regular, read_bytes, read_credential, read_text, read_without_mark};
+pub use replacement::Replacement;
 
 /// Fills `buffer` from the system's cryptographically secure source.
 ///

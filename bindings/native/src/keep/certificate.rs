@@ -12,7 +12,6 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
-use tempfile::NamedTempFile;
 use tokio::sync::watch;
 use zeroize::Zeroizing;
 
@@ -150,11 +149,8 @@ async fn write(path: &Path, value: &KeptValue) -> Result<u64> {
     written.unwrap_or_else(Err).map(|()| value.generation).map_err(failure)
 }
 
-/// Writes a temporary file beside `path`, with mode 0600, and renames it.
 fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
-    let mut file = NamedTempFile::new_in(path.parent().unwrap_or(path))?;
+    let (replacement, mut file) = baokit_os::Replacement::create(path)?;
     file.write_all(content)?;
-    file.as_file().sync_all()?;
-    file.persist(path)?;
-    Ok(())
+    replacement.commit(file)
 }

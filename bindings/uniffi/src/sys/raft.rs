@@ -2,11 +2,9 @@
 
 use std::fs::File;
 use std::io;
-use std::path::Path;
 
 use baokit_core::sys::Join;
 use baokit_core::{Code, Error};
-use tempfile::NamedTempFile;
 
 use super::table::{Handle, operations};
 use crate::host::FfiHost;
@@ -72,11 +70,8 @@ operations! {
 
 async fn snapshot(raft: baokit_core::sys::Raft<'_, FfiHost>, file: &str) -> Result<(), Error> {
     let failure = |error| io_error(file, &error);
-    let path = Path::new(file);
-    // The name is dropped here if the call fails or is cancelled, even if the transport still holds the file.
-    let (writer, temporary) = NamedTempFile::new_in(path.parent().unwrap_or(path)).map_err(failure)?.into_parts();
-    raft.snapshot(writer).await?.sync_all().map_err(failure)?;
-    temporary.persist(path).map_err(|error| failure(error.error))
+    let (replacement, writer) = baokit_os::Replacement::create(file.as_ref()).map_err(failure)?;
+    replacement.commit(raft.snapshot(writer).await?).map_err(failure)
 }
 
 fn io_error(file: &str, error: &io::Error) -> Error {
