@@ -9,8 +9,6 @@ use secrecy::ExposeSecret;
 use crate::arguments::PemPath;
 use crate::client::Client;
 
-const MAX_FILE: usize = 1024 * 1024;
-
 /// Returns whether the first certificate in a PEM file is the client's TLS certificate.
 #[pyfunction]
 pub fn _is_client_certificate(client: &Bound<'_, Client>, path: PemPath) -> PyResult<bool> {
@@ -24,7 +22,7 @@ pub fn _is_client_certificate(client: &Bound<'_, Client>, path: PemPath) -> PyRe
 fn first_certificate(pem: &Pem) -> PyResult<Option<String>> {
     // The text stays a secret, because it may also contain the private key.
     let text = match pem {
-        Pem::File(path) => baokit_os::read_text(File::open(path)?, MAX_FILE)?.as_str().into(),
+        Pem::File(path) => baokit_os::read_text(File::open(path)?, baokit_os::MAX_PEM_FILE)?.as_str().into(),
         Pem::Text(text) => text.clone(),
     };
     let Some((_, rest)) = text.expose_secret().split_once("-----BEGIN CERTIFICATE-----") else { return Ok(None) };

@@ -5,6 +5,28 @@ import { name } from "./failure.js";
 import { warn } from "./host.js";
 import { NodeTransport, createAgent, loadBuiltin } from "./node-transport.js";
 
+/** The limit for a PEM file, as in the native clients. */
+const MAX_FILE = 16 * 1024 * 1024;
+
+/** Reads a file or a pipe of up to `MAX_FILE` bytes. @param {any} fs @param {string} path @returns {string} */
+function readLimited(fs, path) {
+  const descriptor = fs.openSync(path);
+  try {
+    const chunk = new Uint8Array(64 * 1024);
+    const decoder = new TextDecoder();
+    let text = "";
+    for (let total = 0; total <= MAX_FILE; ) {
+      const count = fs.readSync(descriptor, chunk);
+      if (count === 0) return text;
+      text += decoder.decode(chunk.subarray(0, count), { stream: true });
+      total += count;
+    }
+    throw Object.assign(new Error(), { code: "LONGER_THAN_16_MIB" });
+  } finally {
+    fs.closeSync(descriptor);
+  }
+}
+
 /** Returns `true` in Node, unless the application passed its own `fetch`. @param {unknown} transport */
 export const acceptsTlsSettings = (transport) => Boolean(loadBuiltin) && typeof transport !== "function";
 
@@ -28,9 +50,9 @@ export function connected(ca, certificate, key, servername, rejectUnauthorized) 
   const inside = (/** @type {string} */ folder) => fs.readdirSync(folder).map((/** @type {string} */ file) => `${folder}/${file}`);
   const pem = (/** @type {string} */ text) => {
     if (isText(text)) return text;
-    if (!fs.statSync(text).isDirectory()) return fs.readFileSync(text);
+    if (!fs.statSync(text).isDirectory()) return readLimited(fs, text);
     // Follows symlinks, and skips anything that isn't a file, such as the `..data` folder that Kubernetes adds.
-    return inside(text).filter((/** @type {string} */ file) => stat(file)?.isFile()).map((/** @type {string} */ file) => fs.readFileSync(file));
+    return inside(text).filter((/** @type {string} */ file) => stat(file)?.isFile()).map((/** @type {string} */ file) => readLimited(fs, file));
   };
   /**
    * Throws if `text` has no certificate or a half-written one. OpenSSL would silently accept both.

@@ -177,3 +177,8 @@ test("an unknown CA's advice names a setting that the transport accepts", async 
   await assert.rejects(read({ fetch }), { code: "TLS_FAILED", advice: /NODE_EXTRA_CA_CERTS/ });
   assert.throws(() => read({ fetch, caPem: old.cert }), { code: "INVALID_SETTING", message: /NODE_EXTRA_CA_CERTS/ });
 });
+
+test("an endless CA file is refused", { skip: process.platform === "win32" }, () => {
+  const env = { OPENBAO_URL: "https://127.0.0.1:1", OPENBAO_TOKEN: "token", OPENBAO_CACERT: "/dev/zero" };
+  assert.throws(() => Client.fromEnv(env), { code: "INVALID_SETTING", message: /LONGER_THAN_16_MIB/ });
+});

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use baokit_core::config::parse::without_mark;
 use baokit_core::config::{ClientCertificate, Pem, Tls, credential_file_name};
 use baokit_core::{Code, Error, Result};
-use baokit_os::{open_regular, read_without_mark};
+use baokit_os::{MAX_PEM_FILE, open_regular, read_without_mark};
 use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
@@ -24,8 +24,6 @@ use zeroize::Zeroizing;
 pub(crate) use self::files::Reloading;
 use self::verifier::{ServerVerifier, TrustRoots};
 
-/// Size limit for a PEM file. A full system CA bundle has about 250 kB.
-const MAX_FILE: usize = 16 * 1024 * 1024;
 /// Larger files in a CA directory are skipped.
 const MAX_FILE_IN_DIRECTORY: usize = 1024 * 1024;
 
@@ -84,10 +82,12 @@ impl PemText {
     }
 }
 
-/// Reads a PEM file, or the CA certificates in a directory. A byte-order mark would make the parser skip the first block.
+/// Reads a PEM file, or the CA certificates in a directory.
+///
+/// It removes a byte-order mark, which would make the parser skip the first block.
 pub(crate) fn read(path: &Path) -> io::Result<Zeroizing<Vec<u8>>> {
     if !path.is_dir() {
-        return read_without_mark(File::open(path)?, MAX_FILE);
+        return read_without_mark(File::open(path)?, MAX_PEM_FILE);
     }
     let mut all = Zeroizing::new(Vec::new());
     for entry in fs::read_dir(path)? {

@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind, Read};
 use std::path::Path;
 
 use baokit_core::config::MAX_CREDENTIAL;
-use baokit_core::config::parse::BYTE_ORDER_MARK;
+use baokit_core::config::parse::without_mark;
 use baokit_core::http::{Failure, FailureKind};
 use secrecy::SecretString;
 use zeroize::Zeroizing;
@@ -13,6 +13,9 @@ use zeroize::Zeroizing;
 /// The size of the first buffer, which holds most credentials and certificates.
 const FIRST_BUFFER: usize = 8 * 1024;
 const MIB: usize = 1024 * 1024;
+
+/// The limit for a PEM file. A full system CA bundle has about 250 kB.
+pub const MAX_PEM_FILE: usize = 16 * MIB;
 
 /// Reads a credential from a file.
 ///
@@ -46,9 +49,10 @@ pub fn read_text(source: impl Read, limit: usize) -> io::Result<Zeroizing<String
 /// Like [`read_bytes`], but removes a leading UTF-8 byte-order mark.
 pub fn read_without_mark(source: impl Read, limit: usize) -> io::Result<Zeroizing<Vec<u8>>> {
     let mut bytes = read_bytes(source, limit)?;
-    if bytes.starts_with(BYTE_ORDER_MARK.as_bytes()) {
-        bytes.drain(..BYTE_ORDER_MARK.len());
-    }
+    // A PEM file may have comments in another encoding, so only its start is known to be UTF-8.
+    let start = bytes.utf8_chunks().next().map_or("", |chunk| chunk.valid());
+    let mark = start.len() - without_mark(start).len();
+    bytes.drain(..mark);
     Ok(bytes)
 }
 

@@ -10,7 +10,7 @@ mod replacement;
 use baokit_core::http::{Failure, FailureKind};
 
 pub use clock::now;
-pub use files::{open_regular, read_bytes, read_credential, read_text, read_without_mark};
+pub use files::{MAX_PEM_FILE, open_regular, read_bytes, read_credential, read_text, read_without_mark};
 pub use replacement::Replacement;
 
 /// Fills `buffer` from the system's cryptographically secure source.

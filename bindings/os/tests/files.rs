@@ -29,7 +29,7 @@ fn large_limit_is_not_reserved() {
 
 #[test]
 fn only_a_leading_mark_is_removed() {
-    assert_eq!(*read_text("\u{feff}a\u{feff}".as_bytes(), 100).unwrap(), "a\u{feff}");
+    assert_eq!(*read_text("\u{feff}\u{feff}a\u{feff}".as_bytes(), 100).unwrap(), "a\u{feff}");
     assert_eq!(*read_without_mark(&b"\xEF\xBB\xBF# caf\xE9"[..], 100).unwrap(), b"# caf\xE9");
     assert_eq!(read_bytes("\u{feff}".as_bytes(), 100).unwrap().len(), 3);
 }

@@ -87,7 +87,10 @@ pub(crate) fn write_if_changed(path: &Path, content: &str) -> Result<bool> {
 
 /// Reads a file as a string. Returns `None` if it doesn't exist.
 pub(crate) fn read(path: &Path) -> Result<Option<String>> {
-    match fs::read_to_string(path) {
+    const MAX_FILE: usize = 64 * 1024 * 1024;
+    // A crash can leave an unfinished file full of NULs, which the caller must be able to discard.
+    let bytes = File::open(path).and_then(|file| baokit_os::read_without_mark(file, MAX_FILE));
+    match bytes.and_then(|bytes| io::read_to_string(bytes.as_slice())) {
         Ok(text) => Ok(Some(text)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(Error::file("read", path, &error)),

@@ -6,8 +6,6 @@ mod replace;
 mod running;
 
 use std::fmt;
-use std::fs::File;
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use baokit::Client;
@@ -20,8 +18,6 @@ use crate::remote::lists_leader;
 use crate::snapshot::{Snapshot, leader};
 use crate::up::{Options, Outcome, Step};
 use crate::{Error, Result, files};
-
-const MAX_KEYS_FILE: usize = 1024 * 1024;
 
 /// Options for restoring a snapshot.
 #[derive(Clone, Debug, Default)]
@@ -237,12 +233,8 @@ impl OldKeys {
     /// Reads the keys and checks that they decrypt the snapshot.
     fn load(path: &Path, snapshot: &Snapshot) -> Result<Self> {
         let path = if path.is_dir() { path.join("keys.json") } else { path.to_owned() };
-        let text = File::open(&path).and_then(|file| baokit_os::read_text(file, MAX_KEYS_FILE));
-        let text = text.map_err(|error| match error.kind() {
-            ErrorKind::NotFound => {
-                Error::new(format!("{} doesn't exist", path.display()), "specify the old keys.json or its folder")
-            }
-            _ => Error::file("read", &path, &error),
+        let text = files::read(&path)?.map(Zeroizing::new).ok_or_else(|| {
+            Error::new(format!("{} doesn't exist", path.display()), "specify the old keys.json or its folder")
         })?;
         let keys = Keys::parse(&text).ok_or_else(|| {
             let next = "specify the old keys.json; `bao operator init -format=json` prints the same format";

@@ -109,11 +109,11 @@ fn plain_seconds(text: &str) -> Option<Duration> {
 #[doc(hidden)]
 pub const BYTE_ORDER_MARK: &str = "\u{feff}";
 
-/// Removes a leading byte-order mark.
+/// Removes a leading byte-order mark. There are several if a tool kept the old one when it added its own.
 #[doc(hidden)]
 #[must_use]
 pub fn without_mark(text: &str) -> &str {
-    text.strip_prefix(BYTE_ORDER_MARK).unwrap_or(text)
+    text.trim_start_matches(BYTE_ORDER_MARK)
 }
 
 /// Strips what files and shells leave around a value: a byte-order mark, trailing newlines, and enclosing quotes along

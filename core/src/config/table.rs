@@ -214,7 +214,7 @@ pub const SETTINGS: &[Setting] = &[
     Setting::new("ca_path", Tls, Path)
         .doc("The private CA: a file or directory")
         .variables(&["*_CACERT", "*_CACERT_BYTES", "*_CAPATH", "REQUESTS_CA_BUNDLE", "SSL_CERT_FILE"])
-        .note("`OPENBAO_CACERT_BYTES` contains PEM text")
+        .note("A file has at most 16 MiB. `OPENBAO_CACERT_BYTES` contains PEM text")
         .default(Words("the system's CAs"))
         .setter(|draft, raw| draft.put_ca(&raw.key, raw.file_or_pem())),
     Setting::new("client_certificate_pem", Tls, Text)

@@ -7,6 +7,7 @@ use std::io::{self, Read};
 
 use zeroize::Zeroizing;
 
+use crate::config::parse::without_mark;
 use crate::service::text;
 
 const NO_VALUE: &str = "there is no =";
@@ -83,7 +84,7 @@ pub fn parse(text: &str) -> Vec<Result<Assignment, Problem>> {
 
 /// Like [`parse`], but also accepts the lines that Docker does and systemd doesn't.
 pub fn parse_lines(text: &str) -> Vec<Result<Line, Problem>> {
-    let mut lines = text.lines().zip(1..);
+    let mut lines = without_mark(text).lines().zip(1..);
     let mut all = Vec::new();
     while let Some((text, line)) = lines.next() {
         let text = text.trim_start();

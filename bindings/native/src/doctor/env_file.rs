@@ -49,7 +49,7 @@ mod tests {
 
     #[test]
     fn parses_common_env_file_syntax() {
-        let text = "# a comment\r\n; another\r\nA=1\r\nexport B = \"two words\"\r\n\r\nC='it''s'\nC='#3'\nD=\n\
+        let text = "\u{feff}# a comment\r\n; another\r\nA=1\r\nexport B = \"two words\"\r\n\r\nC='it''s'\nC='#3'\nD=\n\
                     E=\"line 1\nline 2\"\nF=a#b\nG=${HOME}/x\nH='${plain}'\nI=\"a\\\"b\"\n";
         let found = parse("x.env", text);
         let values: Vec<(&str, &str)> =

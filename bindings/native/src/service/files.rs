@@ -26,9 +26,9 @@ const NOT_REGULAR: &str = "it isn't a regular file";
 /// - Files that aren't in [`AllowedFiles`] are denied by policy, whether or not they exist.
 /// - A name is a single path segment in its store's folder. Symlinks are followed if they resolve inside that folder,
 ///   as in a Kubernetes secret volume. Other symlinks, folders and pipes are rejected.
-/// - A file must be UTF-8 without a NUL, and at most 1 MiB. The value is its content without a byte-order mark and, for a single line,
-///   without the trailing `\n` or `\r\n` that editors and `echo` add. Files are read on every access and aren't
-///   versioned.
+/// - A file must be UTF-8 without a NUL, and at most 1 MiB. The value is its content without a byte-order mark and, for
+///   a single line, without the trailing `\n` or `\r\n` that editors and `echo` add. Files are read on every access and
+///   aren't versioned.
 ///
 /// ```
 /// use baokit::service::FileStrategy;

@@ -187,7 +187,7 @@ fn get(mut command: Command) -> io::Result<(Option<ExitStatus>, Zeroizing<String
         Err(error) => {
             child.kill()?;
             child.wait()?;
-            return Err(io::Error::other(format!("its output isn't a token: {error}")));
+            return Err(io::Error::other(format!("it didn't print a token ({error}): run `baokit login`")));
         }
     };
     Ok((child.wait().ok(), stdout))

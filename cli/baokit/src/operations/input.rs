@@ -68,13 +68,16 @@ impl Input {
                 streams::open(Some(path)).and_then(read).map_err(|error| Error::usage(error).context(path.display()))?
             }
             _ if !io::stdin().is_terminal() => {
-                streams::open(None).and_then(read).map_err(|error| Error::usage(error).context("standard input"))?
+                streams::open(None).and_then(read).map_err(|error| match error.kind() {
+                    io::ErrorKind::FileTooLarge => Error::usage(error).context("standard input"),
+                    _ => Error::io("standard input", error),
+                })?
             }
             (None, Some(key)) => prompt::hidden(&format!("Value of {key} (hidden): "))?,
             (None, None) => return Err(Error::usage("a whole secret is JSON: pipe it, use --file, or add a #key")),
         };
         if key.is_none() || self.parse_json {
-            let json = text::decode(&bytes).map_err(|error| Error::usage(error).context("the input"))?;
+            let json = text::decode(&bytes).map_err(|error| Error::usage(format!("the JSON, {error}")))?;
             let json = not_empty(&json)?;
             let value = baokit_core::from_json(json.as_bytes()).map_err(|error| {
                 let advice = match key {
