@@ -27,6 +27,8 @@ use self::verifier::{ServerVerifier, TrustRoots};
 /// Larger files in a CA directory are skipped.
 const MAX_FILE_IN_DIRECTORY: usize = 1024 * 1024;
 
+const NO_CERTIFICATE: &str = "it contains no certificate in PEM, saved as UTF-8";
+
 /// PEM data, and the setting or file to name in errors. Zeroized on drop, since it may contain a key.
 struct PemText {
     origin: String,
@@ -59,7 +61,7 @@ impl PemText {
         let certificates: Vec<_> = CertificateDer::pem_slice_iter(&self.text)
             .collect::<Result<_, _>>()
             .map_err(|_| self.unparsable("it isn't PEM"))?;
-        if certificates.is_empty() { Err(self.invalid("it contains no certificate")) } else { Ok(certificates) }
+        if certificates.is_empty() { Err(self.invalid(NO_CERTIFICATE)) } else { Ok(certificates) }
     }
 
     fn key(&self) -> Result<PrivateKeyDer<'static>> {
@@ -132,7 +134,7 @@ fn check_unused(tls: &Tls) -> Result<()> {
     }
     let Some(ca) = tls.ca().filter(|_| tls.verify()) else { return Ok(()) };
     let ca = PemText::load_ca(tls.ca_setting(), ca)?;
-    CertificateDer::from_pem_slice(&ca.text).map(drop).map_err(|_| ca.invalid("it contains no certificate"))
+    CertificateDer::from_pem_slice(&ca.text).map(drop).map_err(|_| ca.invalid(NO_CERTIFICATE))
 }
 
 fn builder() -> Result<ConfigBuilder<ClientConfig, WantsVerifier>> {

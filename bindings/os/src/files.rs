@@ -40,10 +40,12 @@ pub fn open_regular(path: impl AsRef<Path>) -> io::Result<File> {
 /// Reads UTF-8 text like [`read_without_mark`]. A NUL is an error, because it is a sign of another encoding.
 pub fn read_text(source: impl Read, limit: usize) -> io::Result<Zeroizing<String>> {
     let bytes = read_without_mark(source, limit)?;
-    match str::from_utf8(&bytes) {
-        Ok(text) if !text.contains('\0') => Ok(Zeroizing::new(text.to_owned())),
-        _ => Err(io::Error::new(ErrorKind::InvalidData, "it isn't UTF-8 text; save it as UTF-8, without NUL bytes")),
-    }
+    let problem = match str::from_utf8(&bytes) {
+        Ok(text) if !text.contains('\0') => return Ok(Zeroizing::new(text.to_owned())),
+        Ok(_) => "it has a NUL byte; remove it, or save the file as UTF-8",
+        Err(_) => "it isn't UTF-8; save it as UTF-8",
+    };
+    Err(io::Error::new(ErrorKind::InvalidData, problem))
 }
 
 /// Like [`read_bytes`], but removes a leading UTF-8 byte-order mark.

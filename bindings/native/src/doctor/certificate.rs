@@ -5,12 +5,14 @@ use std::time::Duration;
 
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
+use secrecy::ExposeSecret;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use x509_parser::parse_x509_certificate;
 
 use crate::Client;
+use crate::config::parse::without_mark;
 use crate::config::{Origin, Pem, Scheme, Settings};
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -59,12 +61,14 @@ pub(super) async fn of_node(client: &Client, node: &Origin) -> Vec<Certificate> 
     presented.iter().filter_map(|der| Certificate::parse(node.as_str(), der)).collect()
 }
 
-/// Returns the certificate in the client's CA file that expires last. During a CA rotation, the file contains both the
+/// Returns the certificate of the client's CAs that expires last. During a CA rotation, they include both the
 /// old and the new one.
 pub(super) fn latest_ca(settings: &Settings) -> Option<Certificate> {
-    let Some(Pem::File(path)) = settings.tls().ca() else { return None };
-    let text = crate::tls::read(path.as_ref()).ok()?;
-    let cas = CertificateDer::pem_slice_iter(&text).filter_map(|der| Certificate::parse(path, &der.ok()?));
+    let (name, text) = match settings.tls().ca()? {
+        Pem::File(path) => (path.as_str(), crate::tls::read(path.as_ref()).ok()?.to_vec()),
+        Pem::Text(text) => ("the client's CA", without_mark(text.expose_secret()).into()),
+    };
+    let cas = CertificateDer::pem_slice_iter(&text).filter_map(|der| Certificate::parse(name, &der.ok()?));
     cas.max_by_key(|certificate| certificate.end)
 }
 
@@ -81,5 +85,12 @@ mod tests {
         let path = file.path().to_str().unwrap();
         let builder = SettingsBuilder::new(Provider::OpenBao).url("https://127.0.0.1:1").token("token").ca_path(path);
         assert_eq!(latest_ca(&builder.build().unwrap()).unwrap().of, path);
+    }
+
+    #[test]
+    fn ca_may_be_given_as_text() {
+        let pem = rcgen::generate_simple_self_signed([]).unwrap().cert.pem();
+        let builder = SettingsBuilder::new(Provider::OpenBao).url("https://127.0.0.1:1").token("token").ca_pem(pem);
+        assert!(latest_ca(&builder.build().unwrap()).is_some());
     }
 }

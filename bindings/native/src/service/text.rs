@@ -19,12 +19,12 @@ pub fn decode(bytes: &[u8]) -> io::Result<Zeroizing<String>> {
     // A replacement character would silently change a password that was saved as Latin-1.
     let (result, _) = decoder.decode_to_string_without_replacement(bytes, &mut text, true);
     let (before, problem) = match text.split_once('\0') {
-        Some((before, _)) => (before, "there is a NUL byte"),
-        None if result != DecoderResult::InputEmpty => (text.as_str(), "this isn't UTF-8"),
+        Some((before, _)) => (before, "there is a NUL byte; remove it, or save the file as UTF-8"),
+        None if result != DecoderResult::InputEmpty => (text.as_str(), "this isn't UTF-8; save it as UTF-8"),
         None => return Ok(text),
     };
     let line = before.matches('\n').count() + 1;
-    Err(io::Error::new(ErrorKind::InvalidData, format!("line {line}: {problem}; save it as UTF-8")))
+    Err(io::Error::new(ErrorKind::InvalidData, format!("line {line}: {problem}")))
 }
 
 #[cfg(test)]

@@ -151,7 +151,7 @@ async fn utf16_is_rejected_with_or_without_bom() {
         for encode in [u16::to_le_bytes, u16::to_be_bytes] {
             folder.write("a", text.encode_utf16().flat_map(encode).collect::<Vec<_>>());
             let error = folder.strategy("a").read("file:a", None).await.unwrap_err();
-            assert!(error.to_string().contains("isn't UTF-8"), "{error}");
+            assert!(error.to_string().contains("as UTF-8"), "{error}");
         }
     }
 }

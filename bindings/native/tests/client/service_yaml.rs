@@ -200,7 +200,7 @@ async fn bom_and_crlf_are_accepted_and_parse_errors_name_cause() {
         );
     }
     for (name, content, cause) in [
-        ("utf16-bare", utf16(text), "line 1: there is a NUL byte; save it as UTF-8"),
+        ("utf16-bare", utf16(text), "line 1: there is a NUL byte; remove it, or save the file as UTF-8"),
         ("latin1", b"secret:\n  app: { canary: k\xe4se }\n".to_vec(), "line 2: this isn't UTF-8"),
         (
             "tab",

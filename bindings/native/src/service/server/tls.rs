@@ -58,7 +58,7 @@ impl TlsFiles {
 fn certificates(key: &'static str, path: &Path) -> Result<Vec<CertificateDer<'static>>> {
     match CertificateDer::pem_slice_iter(&read(key, path)?).collect::<Result<Vec<_>, _>>() {
         Ok(certificates) if !certificates.is_empty() => Ok(certificates),
-        Ok(_) => Err(invalid(key, "the file has no certificate in PEM")),
+        Ok(_) => Err(invalid(key, "the file has no certificate in PEM, saved as UTF-8")),
         Err(_) => Err(invalid(key, "the file isn't valid PEM")),
     }
 }
