@@ -157,7 +157,7 @@ export interface Variables {
   OPENBAO_TLS_SERVER_NAME?: Variable | undefined;
   /** An HTTP proxy: `http://host:port` or `http://user:password@host:port`. `HTTP_PROXY` and `HTTPS_PROXY` are ignored. */
   OPENBAO_PROXY_ADDR?: Variable | undefined;
-  /** The private CA: a file or directory. `OPENBAO_CACERT_BYTES` contains PEM text. */
+  /** The private CA: a file or directory. A file has at most 16 MiB. `OPENBAO_CACERT_BYTES` contains PEM text. */
   OPENBAO_CACERT?: Variable | undefined;
   /** The client certificate, optionally with its key before or after it. `OPENBAO_CLIENT_CERT` is a path; `OPENBAO_CLIENT_CERT_BYTES` and the option are PEM text. */
   OPENBAO_CLIENT_CERT?: Variable | undefined;
