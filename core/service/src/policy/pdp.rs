@@ -95,7 +95,8 @@ impl Pdp {
         let work = async {
             let endpoints = self.endpoints(host).await?;
             let body = question::one(question, self.settings.has_opaque_ids)?;
-            response::one(self.post(host, &endpoints.one, body, &question.question).await?.body())
+            let response = self.post(host, &endpoints.one, body, &question.question).await?;
+            response::one(self.accept(response)?.body())
         };
         with_timeout(host, work).await
     }
@@ -142,10 +143,14 @@ impl Pdp {
         }
         let body = question::many(batch, self.settings.has_opaque_ids)?;
         let response = self.post(host, &target, body, &first.question).await?;
-        response::many(response.body(), batch.len()).map(Some)
+        // Without a discovery document, only this shows that the PDP has no batch endpoint.
+        if matches!(response.status(), 404 | 405) {
+            return Ok(None);
+        }
+        response::many(self.accept(response)?.body(), batch.len()).map(Some)
     }
 
-    /// Posts an evaluation request. Fails unless the response is JSON with status 200.
+    /// Posts an evaluation request.
     async fn post<H: Host>(
         &self,
         host: &H,
@@ -174,9 +179,16 @@ impl Pdp {
             match (response.status(), remembered) {
                 // The token may have been revoked, so discard it and retry. A newer cached token is kept.
                 (401, Some(until)) if attempts == 1 => self.token.forget(until),
-                (200, _) => return json(response, "the PDP"),
-                (status, _) => return Err(with_retry_after(self.refusal(status), &response)),
+                _ => return Ok(response),
             }
+        }
+    }
+
+    /// Fails unless the response is JSON with status 200.
+    fn accept(&self, response: Response) -> Result<Response> {
+        match response.status() {
+            200 => json(response, "the PDP"),
+            status => Err(with_retry_after(self.refusal(status), &response)),
         }
     }
 

@@ -465,6 +465,25 @@ fn same_resource_with_different_attributes_is_not_batched() {
 }
 
 #[test]
+fn batch_is_sent_singly_if_its_endpoint_is_missing() {
+    let caller = Caller::anonymous();
+    let questions = [question(&caller), question(&caller)];
+    let not_found = || raw(404, "text/plain", b"404 page not found".to_vec());
+    let only_single =
+        world(
+            move |seen| {
+                if seen.target.ends_with("/evaluations") { not_found() } else { json(200, r#"{"decision":true}"#) }
+            },
+        );
+    let decisions = only_single.run(pdp().evaluate_all(&only_single, &questions)).unwrap();
+    assert_eq!(decisions.iter().map(|decision| decision.permit).collect::<Vec<_>>(), [true, true]);
+
+    let neither = world(move |_| not_found());
+    let error = neither.run(pdp().evaluate_all(&neither, &questions)).unwrap_err();
+    assert!(error.to_string().contains("no AuthZEN endpoint"), "{error}");
+}
+
+#[test]
 fn batch_turns_unsupported_obligation_into_denial() {
     let step_up = r#"{"decision":true,"context":{"obligations":[{"id":"1","type":"step-up","properties":{}}]}}"#;
     let world = world(move |_| json(200, format!(r#"{{"evaluations":[{step_up},{{"decision":true}}]}}"#)));
