@@ -120,10 +120,12 @@ async fn folder(client: &Client, reference: &Reference) -> Result<Option<SecretV
     let (mut secrets, mut entries) =
         (SecretValue::from(Value::Object(Map::new())), pin!(location.entries(client, Stages::Skip, &bar)));
     while let Some(Entry { path, uri, secret }) = entries.try_next().await? {
-        if let (Ok(secret), Some(secrets)) = (secret, secrets.expose_mut().as_object_mut()) {
-            secrets.insert(path, secret.into_value().expose_mut().take());
-        } else {
-            log::warn!(target: warnings::ONCE, "--from skips {uri}, which is deleted; `baokit undelete` restores it");
+        match (secret, secrets.expose_mut().as_object_mut()) {
+            (Ok(secret), Some(secrets)) => _ = secrets.insert(path, secret.into_value().expose_mut().take()),
+            (Err(error), _) if error.code() == baokit::Code::SecretDeleted => {
+                log::warn!(target: warnings::ONCE, "--from skips {uri}, which is deleted; `baokit undelete` restores it");
+            }
+            _ => log::warn!(target: warnings::ONCE, "--from skips {uri}, whose newest version is destroyed or missing"),
         }
     }
     match secrets.expose().as_object().is_some_and(Map::is_empty) {
