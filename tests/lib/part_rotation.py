@@ -25,6 +25,12 @@ def rotation_long(part: Part) -> None:
     part.check(title, scenario, expect=says("rotation-long: ok"), env=_environment("ha-cluster"), timeout=1800)
 
 
+def oauth(part: Part) -> None:
+    """six processes share an OAuth connection whose refresh tokens work once, while leaders are killed"""
+    scenario = [sys.executable, "-B", TESTS / "oauth_leader_kills.py"]
+    part.check("no spent token is sent", scenario, expect=says("oauth: ok"), env=_environment("ha-cluster"), timeout=900)
+
+
 def rotation_histories(part: Part) -> None:
     """every history of a failed rotation, interventions and a recovery, on core's fake cluster"""
     test = "all_histories_have_only_accepted_losses"
@@ -33,7 +39,7 @@ def rotation_histories(part: Part) -> None:
 
 def _environment(*programs: str) -> dict[str, str]:
     packages = [tools.python_packages(BINDING / "tests" / f"requirements-{name}.txt") for name in ("pools", "flow")]
-    sources = [ROOT / "tests" / "pools" / "harness", ROOT / "examples" / "rotate-scheduled"]
+    sources = [ROOT / "tests" / "pools" / "harness", ROOT / "examples" / "rotate-scheduled", ROOT / "examples" / "oauth-refresh"]
     return {
         "PROGRAMS": str(built.programs(*programs)),
         "PYTHONPATH": os.pathsep.join(map(str, [debug_package(), *packages, *sources])),

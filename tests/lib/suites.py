@@ -87,7 +87,7 @@ EVERY_LANGUAGE = PYTHON + JS + FFI
 POOLS = CLUSTER + "bindings/postgres tests/pools "
 SPRING = FFI + "bindings/spring-boot examples/spring-boot tests/frameworks/spring tests/pools docs/guide/spring-boot.md "
 DJANGO = PYTHON + "examples/django tests/frameworks/django tests/pools docs/guide/django.md "
-ROTATION = PYTHON + "examples/rotate-scheduled tests/rotation tests/pools docs/guide/rotate.md "
+ROTATION = PYTHON + "examples/oauth-refresh examples/rotate-scheduled tests/rotation tests/pools docs/guide/rotate.md "
 EDGE = API + "tests/edge tests/vectors wasm/build examples/edge examples/rust-wasi examples/rust-worker "
 WORKSPACE = "*.rs *.toml "
 PUBLISHING = "bindings/postgres bindings/spring-boot release examples "
@@ -201,6 +201,7 @@ NIGHTLY = {
     "changes": Suite(part_clusters.changes, "javascript", "OpenBao HAProxy Node", CLUSTER + PYTHON + JS),
     "chaos-python": Suite(part_clusters.chaos_python, "chaos", "OpenBao HAProxy", CLUSTER + PYTHON),
     "rotation-long": Suite(part_rotation.rotation_long, "rotation", "OpenBao HAProxy PostgreSQL", ROTATION + CLUSTER),
+    "oauth": Suite(part_rotation.oauth, "rotation", "OpenBao HAProxy", ROTATION + CLUSTER),
     "rotation-histories": Suite(part_rotation.rotation_histories, "rotation", "", CORE),
     "facts": Suite(part_clusters.facts, "chaos", "Linux OpenBao OpenBao-2.6.1 HAProxy", PYTHON + "tests/facts tests/overload"),
     "overload": Suite(part_overload.overload, "overload", part_overload.NEEDS, API + PYTHON + "tests/overload tests/pools"),

@@ -1,0 +1,60 @@
+"""Shares one OAuth connection between processes, although each refresh token works only once."""
+
+import asyncio
+import time
+from collections.abc import Awaitable, Callable
+from typing import Any
+
+from baokit import AsyncClient, BaokitError, Secret, SecretValue
+
+# Sends a refresh token to the provider's token endpoint, and returns its JSON. It needs a timeout of its own.
+Exchange = Callable[[str], Awaitable[dict[str, Any]]]
+# A token is refreshed this many seconds before it expires.
+MARGIN = 60
+# The event loop keeps only weak references to its tasks.
+refreshes: set[asyncio.Task[object]] = set()
+
+
+def is_fresh(tokens: dict[str, Any]) -> bool:
+    return bool(time.time() < tokens["expires_at"] - MARGIN)
+
+
+class Refresh:
+    def __init__(self, exchange: Exchange) -> None:
+        self.exchange = exchange
+
+    async def create(self, old: Secret, _generated: SecretValue) -> dict[str, Any]:
+        tokens: dict[str, Any] = old.expose()
+        # Another process may have refreshed them before this one got the lease.
+        if is_fresh(tokens):
+            return tokens
+        issued = await self.exchange(tokens["refresh_token"])
+        return {
+            "access_token": issued["access_token"],
+            "refresh_token": issued.get("refresh_token", tokens["refresh_token"]),
+            "expires_at": int(time.time()) + int(issued["expires_in"]),
+        }
+
+    async def apply(self, _old: Secret | None, _new: SecretValue) -> None: ...
+
+    async def test(self, _new: SecretValue) -> None: ...
+
+    async def undo(self, _old: Secret | None, _new: SecretValue) -> None: ...
+
+
+async def access_token(client: AsyncClient, uri: str, exchange: Exchange) -> str:
+    for _ in range(180):
+        tokens = (await client.read(uri)).expose()
+        if is_fresh(tokens):
+            return str(tokens["access_token"])
+        refresh = asyncio.create_task(client.rotate_applied(uri, client.rotation(), Refresh(exchange)))
+        refreshes.add(refresh)
+        refresh.add_done_callback(refreshes.discard)
+        try:
+            # If the caller is cancelled after the exchange, the new token must still be stored.
+            await asyncio.shield(refresh)
+        except BaokitError as error:
+            if error.code != "ROTATION_IN_PROGRESS":
+                raise
+            await asyncio.sleep(0.5)
+    raise TimeoutError(f"{uri} has no fresh token; check `baokit rotations`")
