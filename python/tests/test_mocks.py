@@ -49,6 +49,24 @@ def test_autospec_rejects_unknown_argument() -> None:
         asyncio.run(fake.read(URI, version=1))
 
 
+def test_autospec_of_blocking_client_rejects_unknown_argument() -> None:
+    for fake in (mock.create_autospec(Client, instance=True), mock.create_autospec(Client)()):
+        fake.read(URI, timeout=1)
+        with pytest.raises(TypeError, match="version"):
+            fake.read(URI, version=1)
+        with pytest.raises(TypeError, match="mount"):
+            fake.kv2()
+
+
+def test_blocking_method_can_be_spied_on(baokit_server: DevServer) -> None:
+    client = Client.from_env(baokit_server.env)
+    client.write(URI, "value")
+    # This is what pytest-mock's `spy` does.
+    with mock.patch.object(Client, "read", autospec=True, side_effect=Client.read) as spy:
+        assert client.read(URI).expose_str() == "value"
+    spy.assert_called_once_with(client, URI)
+
+
 @pytest.mark.parametrize("cls", [Client, AsyncClient])
 def test_autospec_includes_sys_attribute(cls: type[Client]) -> None:
     fake = mock.create_autospec(cls, instance=True)

@@ -13,15 +13,19 @@ if TYPE_CHECKING:
     from inspect import Signature
 
 
-async def _template(*args: object, **kwargs: object) -> None:
+def _template(*args: object, **kwargs: object) -> None:
+    """Supplies the attributes of a function, such as its code object."""
+
+
+async def _async_template(*args: object, **kwargs: object) -> None:
     """Supplies the code object by which `inspect` recognizes a coroutine function."""
 
 
-class CoroutineMethod:
-    """A native method that returns a coroutine, presented as an `async def` function.
+class Method:
+    """A native method, presented as a Python function. If it returns a coroutine, that is an `async def` function.
 
-    A real `async def` wrapper would check its arguments only when awaited, and would hold them in a Python frame, where a
-    traceback with local variables shows them.
+    A real wrapper would hold its arguments in a Python frame, where a traceback with local variables shows them. An
+    `async def` one would also check them only when awaited.
     """
 
     # Calls go straight to the native method, without a Python frame.
@@ -29,15 +33,16 @@ class CoroutineMethod:
     # Pass as a function, which mock.create_autospec() checks with isinstance().
     __class__ = FunctionType  # type: ignore[assignment]
 
-    def __init__(self, method: MethodDescriptorType) -> None:
+    def __init__(self, method: MethodDescriptorType, *, is_async: bool) -> None:
         self._method = method
+        self._template = _async_template if is_async else _template
         self.__name__, self.__qualname__, self.__doc__ = method.__name__, method.__qualname__, method.__doc__
 
     def __get__(self, instance: object, owner: type | None = None) -> object:
         return self if instance is None else MethodType(self, instance)
 
     def __getattr__(self, name: str) -> object:
-        return getattr(_template, name)
+        return getattr(self._template, name)
 
     @property
     def __signature__(self) -> Signature:
@@ -46,13 +51,15 @@ class CoroutineMethod:
         return signature(self._method)
 
 
-def _mark_coroutines(cls: type, *names: str) -> None:
-    """Wraps `names`, `__aenter__`, `__aexit__` and the methods that take `timeout`, which send requests."""
+def _wrap_methods(cls: type, *coroutines: str) -> None:
+    """Wraps the public methods. In an async class, `coroutines` and those that take `timeout` return a coroutine."""
     for name, member in list(vars(cls).items()):
         if not isinstance(member, MethodDescriptorType):
             continue
-        if name in ("__aenter__", "__aexit__", *names) or "timeout=" in str(getattr(member, "__text_signature__", "")):
-            setattr(cls, name, CoroutineMethod(member))
+        sends_requests = "timeout=" in str(getattr(member, "__text_signature__", ""))
+        is_async = name in ("__aenter__", "__aexit__", *coroutines) or (sends_requests and cls.__name__.startswith("Async"))
+        if is_async or not name.startswith("_"):
+            setattr(cls, name, Method(member, is_async=is_async))
 
 
 class CachedGetter(cached_property):  # type: ignore[type-arg]
@@ -77,10 +84,13 @@ def _cache(cls: type, name: str) -> None:
 
 def set_up() -> None:
     """Patches the native classes. Idempotent, because they outlive a reload of the package."""
-    for cls in (_baokit.AsyncKv2, _baokit.AsyncSys, _baokit.AsyncRaft, _baokit.AsyncAppRole, _baokit.AsyncTransit):
-        _mark_coroutines(cls)
-    _mark_coroutines(_baokit.AsyncClient, "_read_for_change")
-    _mark_coroutines(_baokit.AsyncKept, "refresh", "write_pem")
+    for name in ("Kv2", "Sys", "Raft", "AppRole", "Transit"):
+        _wrap_methods(getattr(_baokit, name))
+        _wrap_methods(getattr(_baokit, f"Async{name}"))
+    _wrap_methods(_baokit.Client)
+    _wrap_methods(_baokit.Kept)
+    _wrap_methods(_baokit.AsyncClient, "_read_for_change")
+    _wrap_methods(_baokit.AsyncKept, "refresh", "write_pem")
     _cache(_baokit.Client, "sys")
     _cache(_baokit.AsyncClient, "sys")
     _cache(_baokit.Sys, "raft")
