@@ -104,7 +104,7 @@ impl Metadata {
         self.oldest_version
     }
 
-    /// How many versions are kept, or 0 if the mount's setting applies.
+    /// The secret's limit on versions, or 0 if it has none. As of OpenBao 2.7.2, a higher limit of the mount wins.
     #[must_use]
     pub fn max_versions(&self) -> u64 {
         self.max_versions
@@ -259,7 +259,8 @@ impl MetadataChange {
         Self::default()
     }
 
-    /// Sets how many versions are kept. With 0, the mount's setting applies, which defaults to 10.
+    /// Sets how many versions are kept. As of OpenBao 2.7.2, a higher limit of the mount wins. If both are 0, 10 are
+    /// kept.
     pub fn max_versions(mut self, versions: u32) -> Self {
         self.max_versions = Some(versions);
         self

@@ -27,7 +27,8 @@ use crate::uri::path::Mount;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Kv2Config {
-    /// How many versions to keep, unless a secret sets its own limit; 0 means 10.
+    /// How many versions to keep. If a secret has a limit too, the higher one wins, as of OpenBao 2.7.2. If both are 0,
+    /// 10 are kept.
     pub max_versions: u64,
     /// Whether data writes require a check-and-set parameter.
     pub cas_required: bool,
