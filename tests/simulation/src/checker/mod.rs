@@ -105,6 +105,7 @@ const INEFFICIENCIES: &[Invariant] = &[
     Invariant::TooManyPolls,
     Invariant::MissedLeader,
     Invariant::SlowRecovery,
+    Invariant::NeedlessWait,
 ];
 
 pub(crate) const SEEDS_PER_INEFFICIENCY: u64 = 1000;
