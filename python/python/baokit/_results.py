@@ -40,7 +40,8 @@ class Kv2Config(NamedTuple):
     """The settings of a KVv2 mount. To update them, read them, modify them and write them back."""
 
     max_versions: int
-    """How many versions to keep, unless a secret sets its own limit; 0 means 10."""
+    """How many versions to keep. If a secret has a limit too, the higher one wins, as of OpenBao 2.7.2. If both are 0,
+    10 are kept."""
 
     cas_required: bool
     """Whether data writes require a check-and-set parameter."""
@@ -180,7 +181,7 @@ class Metadata(NamedTuple):
     """The oldest retained version, or 0 if none has been pruned."""
 
     max_versions: int
-    """How many versions are kept, or 0 if the mount's setting applies."""
+    """The secret's limit on versions, or 0 if it has none. As of OpenBao 2.7.2, a higher limit of the mount wins."""
 
     cas_required: bool
     """Whether data writes require a check-and-set parameter."""
