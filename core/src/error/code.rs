@@ -172,7 +172,8 @@ codes! {
     RotationFailed = "ROTATION_FAILED", Caller, 502, final, "fix the cause; then rotate again if the old value was restored, otherwise resume the rotation";
     /// The mount or secret requires a check-and-set parameter on writes.
     CasRequired = "CAS_REQUIRED", Caller, 400, final, "write with cas: 0 for a new secret, otherwise its current version";
-    /// OpenBao rejected the request as malformed. The error's server messages have the reason.
+    /// OpenBao rejected the request as malformed, and the error's server messages have the reason. Or the call can't be
+    /// completed as requested, such as a move whose destination drops versions.
     RequestRejected = "REQUEST_REJECTED", Caller, 400, final, "correct the request";
     /// The call needs a specific node, but none was selected or it isn't one of the client's nodes.
     InvalidNode = "INVALID_NODE", Caller, 400, final, "name one of the client's nodes, as in sys().at(url)";

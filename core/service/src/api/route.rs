@@ -54,13 +54,7 @@ const ANY: Window = Window { offset: 0, limit: 0 };
 pub(crate) static ROUTES: [Route; 31] = {
     use Guarded::{Audit, Bulk, Change, Copy, Engine, Events, Move, Query};
     [
-        get(
-            "execute",
-            "/api/secrets",
-            Query(Operation::Read),
-            URI,
-            "Reads a yaml:// secret, if ENVIRONMENT is dev or test",
-        ),
+        get("execute", "/api/secrets", Query(Operation::Read), URI, "Reads a yaml:// secret, except in production"),
         post(
             "write",
             "/api/secrets",

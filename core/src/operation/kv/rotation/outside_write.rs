@@ -216,7 +216,8 @@ impl<H: Host, A: Apply> RotationRun<'_, H, A> {
 
     fn deleted_error(&self, found: &MetadataSnapshot) -> Error {
         let reason = format!("its newest version, {}, is deleted or destroyed", found.current);
-        let advice = "undelete it or store a working value; if the secret is retired, stop its rotation job";
+        let advice =
+            "store a working value, or undelete a deleted one; if the secret is retired, stop its rotation job";
         self.error(Code::SecretDeleted, reason).with_advice(advice)
     }
 }
