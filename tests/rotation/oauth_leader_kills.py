@@ -20,10 +20,10 @@ KILLS = (3, 8)
 LIMIT = 300
 
 
-def use_tokens(env, provider_url):
+def use_tokens(env: dict[str, str], provider_url: str) -> int:
     """Gets the access token until the last one appears, and returns the number of calls. None may fail."""
 
-    async def calls():
+    async def calls() -> int:
         client, count, deadline = AsyncClient.from_env(env), 1, time.monotonic() + LIMIT
         while int((await access_token(client, URI, exchange_at(provider_url))).removeprefix("access-")) < REFRESHES:
             assert time.monotonic() < deadline, "the token isn't refreshed"
@@ -34,7 +34,7 @@ def use_tokens(env, provider_url):
     return asyncio.run(calls())
 
 
-def main():
+def main() -> None:
     provider = Provider(fresh_for=3)
     processes = ProcessPoolExecutor(PROCESSES, multiprocessing.get_context("spawn"))
     with start_cluster() as openbao, serving(provider) as url, processes:

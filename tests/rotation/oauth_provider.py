@@ -3,26 +3,28 @@
 import asyncio
 import json
 import threading
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from typing import Any
 from urllib.request import ProxyHandler, build_opener
 
-from oauth_refresh import MARGIN
+from oauth_refresh import MARGIN, Exchange
 
 EXPIRED = {"access_token": "access-0", "refresh_token": "refresh-0", "expires_at": 0}
 
 
 class Provider:
-    def __init__(self, fresh_for):
+    def __init__(self, fresh_for: int) -> None:
         self.fresh_for = fresh_for
         self.issued = 0
         self.reuses = 0
         self.is_down = False
         # Runs after a token was spent, and before its successor is returned.
-        self.after_spending = lambda: None
+        self.after_spending: Callable[[], object] = lambda: None
         self._lock = threading.Lock()
 
-    def respond(self, token):
+    def respond(self, token: str) -> tuple[int, dict[str, Any]]:
         with self._lock:
             if self.is_down:
                 return 503, {}
@@ -31,22 +33,22 @@ class Provider:
                 return 400, {"error": "invalid_grant"}
             self.issued += 1
             self.after_spending()
-            tokens = {"access_token": f"access-{self.issued}", "refresh_token": f"refresh-{self.issued}"}
+            tokens: dict[str, Any] = {"access_token": f"access-{self.issued}", "refresh_token": f"refresh-{self.issued}"}
             return 200, tokens | {"expires_in": MARGIN + self.fresh_for}
 
 
 @contextmanager
-def serving(provider):
+def serving(provider: Provider) -> Iterator[str]:
     """Yields the URL of the provider's token endpoint."""
 
     class Handler(BaseHTTPRequestHandler):
-        def do_POST(self):
+        def do_POST(self) -> None:
             status, body = provider.respond(self.rfile.read(int(self.headers["Content-Length"])).decode())
             self.send_response(status)
             self.end_headers()
             self.wfile.write(json.dumps(body).encode())
 
-        def log_message(self, *_):
+        def log_message(self, *_: object) -> None:
             pass
 
     with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
@@ -57,9 +59,9 @@ def serving(provider):
             server.shutdown()
 
 
-def exchange_at(url):
-    def post(token):
+def exchange_at(url: str) -> Exchange:
+    def post(token: str) -> dict[str, Any]:
         with build_opener(ProxyHandler({})).open(url, token.encode(), timeout=60) as response:
-            return json.load(response)
+            return dict(json.load(response))
 
     return lambda token: asyncio.to_thread(post, token)
