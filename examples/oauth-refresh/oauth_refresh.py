@@ -9,14 +9,12 @@ from baokit import AsyncClient, BaokitError, Secret, SecretValue
 
 # Sends a refresh token to the provider's token endpoint, and returns its JSON. It needs a timeout of its own.
 Exchange = Callable[[str], Awaitable[dict[str, Any]]]
-# A token is refreshed this many seconds before it expires.
-MARGIN = 60
 # The event loop keeps only weak references to its tasks.
 refreshes: set[asyncio.Task[object]] = set()
 
 
 def is_fresh(tokens: dict[str, Any]) -> bool:
-    return bool(time.time() < tokens["expires_at"] - MARGIN)
+    return bool(time.time() < tokens["refresh_at"])
 
 
 class Refresh:
@@ -31,15 +29,18 @@ class Refresh:
         issued = await self.exchange(tokens["refresh_token"])
         return {
             "access_token": issued["access_token"],
-            "refresh_token": issued.get("refresh_token", tokens["refresh_token"]),
-            "expires_at": int(time.time()) + int(issued["expires_in"]),
+            "refresh_token": issued.get("refresh_token") or tokens["refresh_token"],
+            # A provider may omit the lifetime. An error here would lose the new refresh token.
+            "refresh_at": time.time() + 0.9 * float(issued.get("expires_in") or 300),
         }
 
     async def apply(self, _old: Secret | None, _new: SecretValue) -> None: ...
 
     async def test(self, _new: SecretValue) -> None: ...
 
-    async def undo(self, _old: Secret | None, _new: SecretValue) -> None: ...
+    async def undo(self, _old: Secret | None, _new: SecretValue) -> None:
+        # The old token is spent. Failing here keeps the new one staged, and the next call publishes it.
+        raise RuntimeError("a refresh can't be undone")
 
 
 async def access_token(client: AsyncClient, uri: str, exchange: Exchange) -> str:
@@ -51,8 +52,11 @@ async def access_token(client: AsyncClient, uri: str, exchange: Exchange) -> str
         refreshes.add(refresh)
         refresh.add_done_callback(refreshes.discard)
         try:
-            # If the caller is cancelled after the exchange, the new token must still be stored.
             await asyncio.shield(refresh)
+        except asyncio.CancelledError:
+            # The new token must be stored before the caller can end the event loop or close the client.
+            await asyncio.wait([refresh])
+            raise
         except BaokitError as error:
             if error.code != "ROTATION_IN_PROGRESS":
                 raise

@@ -35,7 +35,7 @@ def use_tokens(env: dict[str, str], provider_url: str) -> int:
 
 
 def main() -> None:
-    provider = Provider(fresh_for=3)
+    provider = Provider(lifetime=3)
     processes = ProcessPoolExecutor(PROCESSES, multiprocessing.get_context("spawn"))
     with start_cluster() as openbao, serving(provider) as url, processes:
         faults = dict.fromkeys(KILLS, openbao.kill_leader) | {number + 1: openbao.repair for number in KILLS}

@@ -9,14 +9,14 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 from urllib.request import ProxyHandler, build_opener
 
-from oauth_refresh import MARGIN, Exchange
+from oauth_refresh import Exchange
 
-EXPIRED = {"access_token": "access-0", "refresh_token": "refresh-0", "expires_at": 0}
+EXPIRED = {"access_token": "access-0", "refresh_token": "refresh-0", "refresh_at": 0}
 
 
 class Provider:
-    def __init__(self, fresh_for: int) -> None:
-        self.fresh_for = fresh_for
+    def __init__(self, lifetime: int | None) -> None:
+        self.lifetime = lifetime
         self.issued = 0
         self.reuses = 0
         self.is_down = False
@@ -34,7 +34,7 @@ class Provider:
             self.issued += 1
             self.after_spending()
             tokens: dict[str, Any] = {"access_token": f"access-{self.issued}", "refresh_token": f"refresh-{self.issued}"}
-            return 200, tokens | {"expires_in": MARGIN + self.fresh_for}
+            return 200, tokens | ({"expires_in": self.lifetime} if self.lifetime else {})
 
 
 @contextmanager

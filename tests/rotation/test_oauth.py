@@ -1,13 +1,15 @@
 """Runs the guide's refresh of OAuth tokens against a provider whose refresh tokens work once."""
 
 import asyncio
+import json
+import os
 import secrets
 import threading
 from collections.abc import Callable, Coroutine, Iterator
 
 import pytest
 from oauth_provider import EXPIRED, Provider, exchange_at, serving
-from oauth_refresh import access_token, refreshes
+from oauth_refresh import access_token
 from openbao_server import OpenBao
 
 from baokit import AsyncClient, BaokitError, Client
@@ -17,7 +19,7 @@ GetToken = Callable[[], Coroutine[None, None, str]]
 
 @pytest.fixture
 def provider() -> Provider:
-    return Provider(fresh_for=3600)
+    return Provider(lifetime=3600)
 
 
 @pytest.fixture
@@ -50,14 +52,43 @@ def test_cancelled_caller_still_stores_the_new_token(provider: Provider, get_tok
     is_spent, is_cancelled = threading.Event(), threading.Event()
     provider.after_spending = lambda: (is_spent.set(), is_cancelled.wait(60))
 
-    async def cancel_after_the_exchange() -> str:
+    async def cancel_after_the_exchange() -> None:
         caller = asyncio.create_task(get_token())
         assert await asyncio.to_thread(is_spent.wait, 60)
         caller.cancel()
-        await asyncio.wait([caller])
-        is_cancelled.set()
-        await asyncio.gather(*refreshes)
-        return await get_token()
+        asyncio.get_running_loop().call_later(0.2, is_cancelled.set)
+        with pytest.raises(asyncio.CancelledError):
+            await caller
 
-    assert asyncio.run(cancel_after_the_exchange()) == "access-1"
+    # The event loop ends with the caller, as in a Celery task.
+    asyncio.run(cancel_after_the_exchange())
+    is_cancelled.set()
+    assert asyncio.run(get_token()) == "access-1"
     assert (provider.issued, provider.reuses) == (1, 0)
+
+
+@pytest.mark.parametrize("lifetime", [None, 30])
+def test_missing_or_short_lifetime_needs_one_refresh(provider: Provider, get_token: GetToken, lifetime: int | None) -> None:
+    provider.lifetime = lifetime
+    assert [asyncio.run(get_token()) for _ in range(2)] == ["access-1"] * 2
+
+
+def test_refused_write_keeps_the_new_token(openbao: OpenBao, provider: Provider) -> None:
+    def allow(*capabilities: str) -> None:
+        rules = {"secret/*": ["create", "read", "update", "patch", "delete"], "secret/data/oauth/refused": capabilities}
+        policy = {"path": {path: {"capabilities": names} for path, names in rules.items()}}
+        openbao.request("PUT", "sys/policies/acl/oauth", policy=json.dumps(policy))
+
+    uri, token = "openbao+kv2://secret/oauth/refused", secrets.token_hex()
+    openbao.request("POST", "secret/data/oauth/refused", data=EXPIRED)
+    openbao.request("POST", "auth/token/create", id=token, policies=["oauth"])
+    env = os.environ | {"OPENBAO_TOKEN": token}
+    allow("read", "update")
+    provider.after_spending = lambda: allow("read")
+    with serving(provider) as url:
+        with pytest.raises(BaokitError):
+            asyncio.run(access_token(AsyncClient.from_env(env), uri, exchange_at(url)))
+        assert provider.issued == 1
+        allow("read", "update")
+        assert asyncio.run(access_token(AsyncClient.from_env(env), uri, exchange_at(url))) == "access-1"
+    assert provider.reuses == 0
