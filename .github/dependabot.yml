@@ -19,9 +19,6 @@ updates:
       - dependency-name: gungraun
       # The Kotlin binding edits the generated code.
       - dependency-name: uniffi
-      # Version 2 needs a newer compiler than ours.
-      - dependency-name: serde-saphyr
-        update-types: [version-update:semver-major]
 
   - package-ecosystem: npm
     directories: [/wasm, /examples/edge]

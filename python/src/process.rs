@@ -27,9 +27,6 @@ pub struct ProcessClient {
     pub checks: Checks,
     callbacks: Arc<Callbacks>,
     observer: Arc<OnceLock<PythonObserver>>,
-    /// Always set. Python 3.11 may collect garbage while it allocates a client's `__dict__`, and pyo3 0.30 then
-    /// traverses memory that is still zeroed.
-    is_initialized: bool,
 }
 
 /// The client of one process. Its mutex is only locked with the GIL held, which a fork also needs, so a child never
@@ -61,7 +58,6 @@ impl ProcessClient {
             checks: Checks::default(),
             callbacks: Arc::new(callbacks),
             observer: Arc::default(),
-            is_initialized: true,
         })
     }
 
@@ -181,9 +177,6 @@ impl ProcessClient {
     /// Reports the references that can lead back to the client to the garbage collector. All clones share them, so only
     /// `Client` and `AsyncClient` may call this.
     pub fn traverse(&self, visit: &PyVisit<'_>) -> Result<(), PyTraverseError> {
-        if !self.is_initialized {
-            return Ok(());
-        }
         visit.call(self.observer().and_then(PythonObserver::dispatcher))?;
         visit.call(self.causes.by_reason())?;
         // The collector treats an unreported callback as reachable, so it stays intact for the client's other users.

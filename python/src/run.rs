@@ -416,8 +416,6 @@ pub fn background(py: Python<'_>, call: impl Future<Output = Result<(), Error>> 
 
 /// Returns the runtime for background tasks. Its threads don't keep the interpreter alive.
 pub fn runtime(py: Python<'_>) -> PyResult<&'static Handle> {
-    // A task may log, which imports `threading`. Before Python 3.13, the thread that imports it first counts as main.
-    py.import(intern!(py, "threading"))?;
     Ok(threads(py)?.runtime.handle())
 }
 

@@ -57,7 +57,7 @@ def rehearsal(part: Part) -> None:
     part.require("npm pack", ["npm", "pack", ROOT / "target" / "npm", "--pack-destination", OUT])
     programs = built.programs("baokit-bindgen")
     part_release.pack_jars(part, programs)
-    part_android.build_with(part, programs, programs / "deps" / part_android.LIBRARY)
+    part_android.build_with(part, programs, programs / part_android.LIBRARY)
     part_android.pack(part)
     # The debug binary takes the place of the static one.
     with tarfile.open(OUT / f"baokit-{VERSION}-x86_64-unknown-linux-musl.tar.gz", "w:gz", compresslevel=1) as archive:

@@ -15,7 +15,7 @@ from children import ROOT, CannotRun, run
 
 # Off by default are the native client's policy enforcement and router, its second cryptography, and what writes Kotlin and
 # Swift.
-WORKSPACE = ("--workspace", "--features", "baokit/axum,baokit/ring,baokit-uniffi/cli,pool-postgres/sqlx", "--locked")
+WORKSPACE = ("--workspace", "--features", "baokit/axum,baokit/ring,baokit-uniffi/cli", "--locked")
 # What the client in Rust and in Python is made of, and its tests. With baokit-features they get the dependencies that the
 # whole workspace has.
 CLIENT = [
@@ -98,6 +98,9 @@ def module():
 def programs(*names, kind="--bin"):
     """The folder of programs of the workspace, with these in it."""
     targets = [word for name in names for word in (kind, name)]
+    if "baokit-bindgen" in names:
+        # The generator reads the library, which Cargo copies to this folder only if it is a target.
+        targets.append("--lib")
     status, _ = run(["cargo", "build", *WORKSPACE, *ANY_TEST, *targets], timeout=LIMIT, env=LINTED)
     if status != 0:
         raise CannotRun(f"{', '.join(names)} could not be built")

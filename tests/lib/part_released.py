@@ -20,7 +20,6 @@ import part_flow
 import part_guide
 import part_wasm
 import repository
-import tools
 from children import ROOT, CannotRun, output, run
 from report import COLOUR, Part
 
@@ -178,4 +177,6 @@ def _dependencies() -> list[str]:
     libraries = {name: file for file, name in re.findall(r'"([^"]+/lib(\w+)(?:-\w+)?\.rlib)"', text)}
     tree = output(["cargo", "tree", "--quiet", "-p", "quickstart", "--depth=1", "--prefix=none", "--format={lib}"])
     externs = [f"--extern={name}={libraries[name]}" for name in tree.split()]
-    return [f"-Ldependency={tools.target_folder() / 'debug' / 'deps'}", *externs]
+    # Cargo builds each dependency in its own folder.
+    folders = set(re.findall(r'"([^"]+)/lib[^"/]+\.(?:rlib|rmeta|so|dylib)"', text))
+    return [*(f"-Ldependency={folder}" for folder in sorted(folders)), *externs]

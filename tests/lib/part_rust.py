@@ -91,9 +91,7 @@ def msrv(part: Part) -> None:
         raise CannotRun(f"rustup is missing: install it, because this suite needs Rust {toolchain}")
     # This also completes an interrupted installation.
     downloads.retry(["rustup", "toolchain", "install", toolchain, "--profile=minimal", "--no-self-update"])
-    # sqlx needs a newer compiler.
-    workspace = [word.replace(",pool-postgres/sqlx", "") for word in built.WORKSPACE]
-    check = ["rustup", "run", toolchain, "cargo", "check", *workspace, "--all-targets", "--keep-going"]
+    check = ["rustup", "run", toolchain, "cargo", "check", *built.WORKSPACE, "--all-targets", "--keep-going"]
     part.check(f"Rust {toolchain}", [*check, "--target-dir", tools.target_folder() / "msrv"], timeout=2 * built.LIMIT)
 
 

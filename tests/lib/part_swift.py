@@ -109,7 +109,7 @@ def _generated_sources(part: Part, binaries: Path, folder: Path) -> None:
     """Compiles the generated sources with their example, and runs it on the Rust transport."""
     generate = [ROOT / "bindings" / "uniffi" / "build", "swift"]
     part.require("bindings/uniffi/build swift", generate, env={"BAOKIT_BUILT": str(binaries)})
-    generated, library, executable = ROOT / "target" / "uniffi" / "swift", binaries / "deps", folder / "quickstart"
+    generated, library, executable = ROOT / "target" / "uniffi" / "swift", binaries, folder / "quickstart"
     module = ["-Xcc", f"-fmodule-map-file={generated / 'baokitFFI.modulemap'}", f"-I{generated}"]
     link = [f"-L{library}", "-lbaokit_uniffi", "-Xlinker", "-rpath", "-Xlinker", str(library)]
     sources = [generated / "baokit.swift", SOURCES_EXAMPLE]

@@ -219,6 +219,7 @@ pub(crate) fn provider() -> CryptoProvider {
     #[cfg(feature = "aws-lc-rs")]
     let provider = rustls::crypto::aws_lc_rs::default_provider();
     #[cfg(not(feature = "aws-lc-rs"))]
+    #[expect(deprecated, reason = "the feature `ring` selects it, although it has no post-quantum key exchange")]
     let provider = rustls::crypto::ring::default_provider();
     provider
 }

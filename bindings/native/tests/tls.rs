@@ -290,6 +290,7 @@ fn client() -> Client {
     builder("https://openbao.internal:8200").ca_pem(TestCa::new().pem()).build().unwrap()
 }
 
+#[expect(deprecated, reason = "applications still call it, and it needs the default provider")]
 fn own_tls() -> ClientConfig {
     ClientConfig::builder().with_root_certificates(RootCertStore::empty()).with_no_client_auth()
 }
@@ -316,6 +317,7 @@ fn reqwest_works_before_the_first_client() {
 fn preinstalled_provider_is_kept() {
     in_child_process("preinstalled_provider_is_kept", || {
         #[cfg(feature = "ring")]
+        #[expect(deprecated, reason = "applications still install it")]
         let installed = rustls::crypto::ring::default_provider();
         #[cfg(not(feature = "ring"))]
         let installed = rustls::crypto::aws_lc_rs::default_provider();

@@ -141,7 +141,7 @@ impl Options {
         }
         describe_connection(&in_use, false);
         let lookup = |name: &str| match name.ends_with("_URL") && lacks_address {
-            true => Some(DEFAULT_ADDRESS.to_owned()).filter(|_| matches!(name, "OPENBAO_URL" | "HASHICORP_URL")),
+            true => matches!(name, "OPENBAO_URL" | "HASHICORP_URL").then(|| DEFAULT_ADDRESS.to_owned()),
             false => lookup(name),
         };
         let builder = Builder::from_lookup(provider, lookup);

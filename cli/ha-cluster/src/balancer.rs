@@ -52,7 +52,7 @@ async fn apply_config(cluster: &Cluster, text: &str) -> Result<Option<&'static s
     }
     let service = cluster.balancer();
     let config = cluster.folder().balancer_config();
-    let mut done = match service.find().state() {
+    let mut done = match service.find()?.state() {
         ProcessState::Running => None,
         ProcessState::Stopped => {
             service.resume().await?;
@@ -91,7 +91,7 @@ async fn apply_config(cluster: &Cluster, text: &str) -> Result<Option<&'static s
 async fn start(cluster: &Cluster) -> Result<()> {
     let program = find()?;
     let service = cluster.balancer();
-    let old: Vec<String> = service.find().pids().iter().map(i32::to_string).collect();
+    let old: Vec<String> = service.find()?.pids().iter().map(i32::to_string).collect();
     if old.is_empty() {
         ports::check(cluster.state().balancer_port, "haproxy").await?;
         return service.start(&program, &[]);

@@ -341,7 +341,7 @@ impl Cluster {
     /// Stops a node gracefully: takes it out of the load balancer, transfers leadership, and drains its requests.
     async fn retire(&self, id: NodeId) -> Result<()> {
         let service = self.service(id)?;
-        if service.find().state() != ProcessState::Running {
+        if service.find()?.state() != ProcessState::Running {
             return service.ensure_down().await;
         }
         self.require_quorum_without(id).await?;

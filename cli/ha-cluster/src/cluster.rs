@@ -280,7 +280,7 @@ impl Cluster {
     /// # Errors
     /// Fails if the node doesn't exist.
     pub fn process_state(&self, id: NodeId) -> Result<ProcessState> {
-        Ok(self.service(id)?.find().state())
+        Ok(self.service(id)?.find()?.state())
     }
 
     /// Returns a node's process IDs: usually one, and none if the node is down.
@@ -288,7 +288,7 @@ impl Cluster {
     /// # Errors
     /// See [`Cluster::process_state`].
     pub fn process_ids(&self, id: NodeId) -> Result<Vec<i32>> {
-        Ok(self.service(id)?.find().pids().to_vec())
+        Ok(self.service(id)?.find()?.pids().to_vec())
     }
 
     /// Returns the leader reported by most of the responding nodes. A tie is broken with a test write, because a
@@ -520,7 +520,7 @@ mod tests {
         service.settle(ProcessState::Running, SHUTDOWN_TIMEOUT).await.unwrap();
 
         opened.down(true).await.unwrap();
-        let state = service.find().state();
+        let state = service.find().unwrap().state();
         service.ensure_down().await.unwrap();
         assert_eq!(state, ProcessState::Down);
         std::fs::remove_dir_all(&path).unwrap();

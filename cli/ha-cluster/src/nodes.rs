@@ -35,7 +35,7 @@ const NOT_JOINED: &str = "did not join the cluster";
 /// log if it is too large.
 pub(crate) async fn ensure_running(cluster: &Cluster, id: NodeId) -> Result<Option<&'static str>> {
     let service = cluster.service(id)?;
-    let state = service.find().state();
+    let state = service.find()?.state();
     if cluster.folder().node(id).rotate_audit_log()? && state != ProcessState::Down {
         service.reload()?;
     }
@@ -70,7 +70,7 @@ pub(crate) async fn wait_for_response(cluster: &Cluster, id: NodeId) -> Result<S
             Err(error) => error,
         };
         // A process that has just been spawned isn't listed under its name yet, so check twice.
-        let is_down = service.find().state() == ProcessState::Down;
+        let is_down = service.find()?.state() == ProcessState::Down;
         if is_down && std::mem::replace(&mut was_down, true) {
             cluster.folder().require_space()?;
             return Err(Error::new(

@@ -98,9 +98,11 @@ impl Service {
     }
 
     /// Finds the service in the system's process list.
-    pub(crate) fn find(&self) -> Processes {
+    pub(crate) fn find(&self) -> Result<Processes> {
         let what = ProcessRefreshKind::nothing().with_cmd(UpdateKind::Always).with_cwd(UpdateKind::Always);
-        let mut system = System::new();
+        let mut system = System::new().map_err(|error| {
+            Error::new(format!("could not list the processes: {error}"), "run ha-cluster on Linux or macOS")
+        })?;
         system.refresh_processes_specifics(ProcessesToUpdate::All, true, what.without_tasks());
         let mut found = Processes::default();
         for (pid, process) in system.processes() {
@@ -112,7 +114,7 @@ impl Service {
                 found.displaced = Some(pid);
             }
         }
-        found
+        Ok(found)
     }
 
     /// Checks whether `process` is this service. Returns `Some(true)` if so, `Some(false)` if its folder has moved, and
@@ -189,21 +191,21 @@ impl Service {
 
     /// Sends `SIGTERM`, and `SIGCONT` in case the process is paused. Does nothing if it is down.
     pub(crate) fn terminate(&self) -> Result<()> {
-        let found = self.find();
+        let found = self.find()?;
         self.send(&found, Signal::TERM)?;
         self.send(&found, Signal::CONT)
     }
 
     /// Like [`Service::kill`], but succeeds if the process has already exited.
     pub(crate) async fn ensure_down(&self) -> Result<()> {
-        self.send(&self.find(), Signal::KILL)?;
+        self.send(&self.find()?, Signal::KILL)?;
         self.settle(ProcessState::Down, SIGNAL_TIMEOUT).await
     }
 
     /// Waits up to `limit` for the process to reach `state`.
     pub(crate) async fn settle(&self, state: ProcessState, limit: Duration) -> Result<()> {
         let poller = Poller::new(limit);
-        while self.find().state() != state {
+        while self.find()?.state() != state {
             if !poller.wait().await {
                 return Err(Error::new(
                     format!("{} was not {} {}", self.label, state.as_str(), poller.within()),
@@ -215,7 +217,7 @@ impl Service {
     }
 
     fn signal(&self, signal: Signal) -> Result<()> {
-        let found = self.find();
+        let found = self.find()?;
         if found.pids.is_empty() {
             return Err(Error::new(format!("{} is not running", self.label), "start it with `up`"));
         }
@@ -283,19 +285,19 @@ mod tests {
         let log = folder.join("log");
         let service = Service::node("node-1".into(), &folder.join("node.hcl"), folder.clone(), log.clone());
         let other = Service::node("node-2".into(), &folder.join("node.hcl.old"), folder.join("other"), log.clone());
-        let state = || service.find().state();
+        let state = || service.find().unwrap().state();
 
         assert!(service.kill().await.unwrap_err().to_string().contains("not running"));
         service.start(Path::new("/bin/sh"), &["-config=extra.hcl".to_owned()]).unwrap();
         service.settle(ProcessState::Running, SIGNAL_TIMEOUT).await.unwrap();
-        assert_eq!(other.find(), Processes::default());
-        assert_eq!(service.find().displaced, None);
+        assert_eq!(other.find().unwrap(), Processes::default());
+        assert_eq!(service.find().unwrap().displaced, None);
         // After a move, the process is found as displaced from both the old and the new path.
         let moved = folder.with_extension("moved");
         std::fs::rename(&folder, &moved).unwrap();
         let moved_service = Service::node("node-1".into(), &moved.join("node.hcl"), moved.clone(), log.clone());
         for service in [&service, &moved_service] {
-            let found = service.find();
+            let found = service.find().unwrap();
             assert_eq!(found.displaced, Some(found.pids()[0]));
         }
         std::fs::rename(&moved, &folder).unwrap();
@@ -315,7 +317,7 @@ mod tests {
             let mut command = Command::new("/bin/sh");
             let mut process =
                 command.arg0(name).args(arguments).current_dir(&folder).stdout(Stdio::null()).spawn().unwrap();
-            assert_eq!(service.find(), Processes::default(), "{name}");
+            assert_eq!(service.find().unwrap(), Processes::default(), "{name}");
             process.kill().unwrap();
             process.wait().unwrap();
         }

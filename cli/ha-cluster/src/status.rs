@@ -97,7 +97,7 @@ pub(crate) async fn look(cluster: &Cluster) -> Result<Status> {
             node.member = Some(member.is_some());
         }
     }
-    let process = cluster.balancer().find().state();
+    let process = cluster.balancer().find()?.state();
     let has_balancer = !cluster.state().no_balancer;
     let balancer = has_balancer.then(|| BalancerStatus { url: cluster.balancer_url(), process, serves });
     let mut problems = problems(&nodes, &leader);
@@ -124,7 +124,7 @@ fn conflicts(cluster: &Cluster, nodes: &[NodeStatus], balancer: Option<&Balancer
     let mut conflicts: Vec<String> =
         free.iter().map(|port| format!("port {port} is in use by another program")).collect();
     for service in services {
-        if let Some(pid) = service.find().displaced {
+        if let Some(pid) = service.find()?.displaced {
             conflicts.push(format!("{} (process {pid}) runs in a folder that was moved or deleted", service.label));
         }
     }

@@ -241,7 +241,7 @@ impl Up<'_> {
         let generated = pki::ensure(folder, self.cluster.name(), self.ids().into_iter())?;
         for id in &generated.nodes {
             let service = self.cluster.service(*id)?;
-            if !service.find().pids().is_empty() {
+            if !service.find()?.pids().is_empty() {
                 service.reload()?;
             }
         }
@@ -278,7 +278,7 @@ impl Up<'_> {
     fn require_own_processes(&self) -> Result<()> {
         let nodes: Result<Vec<_>> = self.ids().into_iter().map(|id| self.cluster.service(id)).collect();
         for service in nodes?.into_iter().chain([self.cluster.balancer()]) {
-            if let Some(pid) = service.find().displaced {
+            if let Some(pid) = service.find()?.displaced {
                 let what =
                     format!("{} (process {pid}) was started before this folder was moved or deleted", service.label);
                 return Err(Error::new(what, "stop it with `down`, then run `up` again; or move the old folder back"));
@@ -299,7 +299,7 @@ impl Up<'_> {
             self.report("ports", format!("the node ports follow {}", state.balancer_port), false);
             return Ok(());
         }
-        if self.cluster.balancer().find().state() == ProcessState::Down {
+        if self.cluster.balancer().find()?.state() == ProcessState::Down {
             balancer::find()?;
             ports::check(state.balancer_port, "haproxy").await?;
         }

@@ -236,7 +236,7 @@ impl Audit {
     pub fn record_hit(&self, mut event: Event) -> bool {
         if event.event == Kind::Permit {
             let next = |hits: u32| Some(if hits + 1 >= self.sample { 0 } else { hits + 1 });
-            let hits = self.hits.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).unwrap_or_default();
+            let hits = self.hits.try_update(Ordering::Relaxed, Ordering::Relaxed, next).unwrap_or_default();
             if hits != 0 {
                 return false;
             }

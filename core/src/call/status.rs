@@ -44,7 +44,7 @@ impl NodeStatus {
     /// Returns OpenBao's version, or `None` for Vault.
     pub fn version(&self) -> Option<[u32; 3]> {
         let mut numbers = self.version.split(['.', '-', '+']).map_while(|number| number.parse().ok());
-        Some([numbers.next()?, numbers.next()?, numbers.next()?]).filter(|_| self.enterprise.is_none())
+        self.enterprise.is_none().then_some([numbers.next()?, numbers.next()?, numbers.next()?])
     }
 }
 

@@ -232,8 +232,8 @@ codes! {
     /// The TLS handshake failed: unknown CA, host name mismatch, expired certificate, or TLS on only one side.
     /// From a Secrets API with status 502, it is about the service's own connection.
     TlsFailed = "TLS_FAILED", Transport, 502, final, "pass a private CA as ca_path or with from_env in OPENBAO_CACERT, or check the certificate's names and dates";
-    /// The connection was lost before the response was complete. On Node 20 and Bun, a missing client certificate looks
-    /// like this too, because they hide the server's TLS alert.
+    /// The connection was lost before the response was complete. On Bun, a missing client certificate looks
+    /// like this too, because it hides the server's TLS alert.
     ConnectionLost = "CONNECTION_LOST", Transport, 502, retryable, "check the network and whether the node restarted";
     /// The operation timed out.
     DeadlineExceeded = "DEADLINE_EXCEEDED", Transport, 504, retryable, "check that the node responds, or raise the timeout";

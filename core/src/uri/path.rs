@@ -65,7 +65,8 @@ wire_path_type!(
     /// assert_eq!(Mount::parse("team/kv").unwrap().wire(), "team/kv");
     /// assert_eq!(Mount::parse("team/../sys").unwrap_err().code(), Code::IllegalSegment);
     /// ```
-    Mount, Mount
+    Mount,
+    Mount
 );
 
 wire_path_type!(
@@ -78,7 +79,8 @@ wire_path_type!(
     /// assert_eq!(SecretPath::parse("app/käse").unwrap().wire(), "app/k%C3%A4se");
     /// assert_eq!(SecretPath::parse("100% of *").unwrap().wire(), "100%25%20of%20%2A");
     /// ```
-    SecretPath, Secret
+    SecretPath,
+    Secret
 );
 
 wire_path_type!(
@@ -91,7 +93,8 @@ wire_path_type!(
     /// assert_eq!(ApiPath::parse("sys/health").unwrap().wire(), "sys/health");
     /// assert_eq!(ApiPath::parse("../sys/seal").unwrap_err().code(), Code::IllegalSegment);
     /// ```
-    ApiPath, Api
+    ApiPath,
+    Api
 );
 
 impl Mount {

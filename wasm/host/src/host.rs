@@ -217,7 +217,7 @@ impl Host for FetchHost {
         let function = if self.token.is_undefined() { &file(path) } else { &self.token };
         if function.is_undefined() {
             let failure = Failure::new(FailureKind::Caller, "NO_FILES: this runtime can't read files");
-            return Err(failure.with_advice("pass the value itself or a function, or use Node 20.16 or later"));
+            return Err(failure.with_advice("pass the value itself or a function, or use Node"));
         }
         call_for_string(function, FailureKind::Caller).await.map(SecretString::from)
     }
@@ -226,7 +226,7 @@ impl Host for FetchHost {
         let (name, value) = request.expose_header();
         let sending = send_directly(request.url(), Header::new(name, value), IdentityRequest::MAX_RESPONSE_BYTES);
         let sending = sending.ok_or_else(|| {
-            Failure::new(FailureKind::Caller, "only Node 20.16 or later can request an identity token safely")
+            Failure::new(FailureKind::Caller, "only Node can request an identity token safely")
                 .with_advice("get the token with the platform's SDK, and return it from the function jwt")
         })?;
         response(&outcome_of(sending).await)

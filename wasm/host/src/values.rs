@@ -126,5 +126,5 @@ pub fn to_json(value: &impl Serialize) -> Result<String, JsValue> {
 
 /// Splits a list of alternating names and values into pairs.
 pub fn pairs(items: &[String]) -> impl Iterator<Item = (&str, &str)> {
-    items.chunks_exact(2).filter_map(|pair| if let [name, value] = pair { Some((&**name, &**value)) } else { None })
+    items.as_chunks().0.iter().map(|[name, value]| (&**name, &**value))
 }

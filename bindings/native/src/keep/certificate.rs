@@ -25,10 +25,12 @@ impl Kept {
     /// Returns a rustls resolver, for servers and clients, that presents the current certificate in each handshake.
     ///
     /// ```no_run
-    /// # async fn example(client: baokit::Client) -> baokit::Result<()> {
+    /// # type Builder = rustls::ConfigBuilder<rustls::ServerConfig, rustls::WantsVerifier>;
+    /// # async fn example(client: baokit::Client, builder: Builder) -> baokit::Result<()> {
     /// let request = baokit::CertificateRequest::new("app.example.com");
     /// let certificate = client.keep_certificate("openbao+pki://pki/web", &request).await?;
-    /// let config = rustls::ServerConfig::builder().with_no_client_auth().with_cert_resolver(certificate.resolver()?);
+    /// // `builder` comes from `rustls::ServerConfig::builder_with_provider`.
+    /// let config = builder.with_no_client_auth().with_cert_resolver(certificate.resolver()?);
     /// # Ok(())
     /// # }
     /// ```

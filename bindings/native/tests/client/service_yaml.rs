@@ -142,6 +142,16 @@ async fn number_literals_are_preserved() {
 }
 
 #[tokio::test]
+async fn spelling_is_kept_after_tags_and_in_anchors() {
+    let file = File::new(
+        "spelling",
+        "secret:\n  app:\n    größe: !!int 12\n    pin: &pin 0042 # note\n    same: *pin\n    007: [1e999, .inf, 1_000, nUlL]\n",
+    );
+    let expected = json!({"größe": 12, "pin": "0042", "same": "0042", "007": ["1e999", ".inf", "1_000", "nUlL"]});
+    assert_eq!(value(&file.strategy(), "yaml://secret/app").await, expected);
+}
+
+#[tokio::test]
 async fn scalars_have_yaml_1_2_types() {
     let file = File::new(
         "scalars",
@@ -172,8 +182,6 @@ async fn unquoted_special_value_is_rejected_with_quoting_hint() {
         "#canary",
         "@canary",
         "%canary",
-        "nUlL",
-        "1e999",
     ] {
         let file = File::new("syntax", format!("secret:\n  app:\n    pw: {password}\n    user: app\n"));
         let error = file.strategy().read("yaml://secret/app#pw", None).await.expect_err(password).to_string();
@@ -286,5 +294,5 @@ async fn many_anchors_are_accepted_unless_they_nest_deeply() {
     let opening: String = (0..90).map(|number| format!("&a{number} [")).collect();
     let nested = File::new("nested-anchors", format!("secret: {opening}{}{}", "1,".repeat(100_000), "]".repeat(90)));
     let error = nested.strategy().read("yaml://secret/app", None).await.unwrap_err().to_string();
-    assert!(error.contains("more than 5 anchors inside each other"), "{error}");
+    assert!(error.contains("too deep nesting of values or anchors"), "{error}");
 }

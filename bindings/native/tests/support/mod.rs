@@ -262,6 +262,7 @@ pub fn provider() -> CryptoProvider {
     #[cfg(feature = "aws-lc-rs")]
     let provider = tokio_rustls::rustls::crypto::aws_lc_rs::default_provider();
     #[cfg(not(feature = "aws-lc-rs"))]
+    #[expect(deprecated, reason = "the feature `ring` selects it, although it has no post-quantum key exchange")]
     let provider = tokio_rustls::rustls::crypto::ring::default_provider();
     provider
 }

@@ -180,7 +180,7 @@ fn has_long_integer(json: &[u8]) -> bool {
     // `number` is `None` after an overflow.
     let (mut number, mut is_integer, mut is_negative) = (Some(0_u64), true, false);
     // The extra space terminates a number at the end of the input.
-    outside_strings(json).chain([b' ']).any(|byte| {
+    outside_strings(json).chain(*b" ").any(|byte| {
         match byte {
             b'0'..=b'9' => {
                 number = number.and_then(|number| number.checked_mul(10)?.checked_add(u64::from(byte - b'0')));

@@ -74,7 +74,7 @@ impl<H: Host> Patch<'_, H> {
                 operation.with_session(|it| it.mounts.patches.is_allowed(at.parts().0, now)) == Some(false);
             let skips_patch = is_rejected && !self.forces_patch;
             // OpenBao can only patch an object, and the stored data may be `null`.
-            let patch = Some(changes).filter(|_| !skips_patch && secret.expose().is_object());
+            let patch = (!skips_patch && secret.expose().is_object()).then_some(changes);
             let base = ReadResult { response: ReadResponse::Version(VersionState::Data(secret)), summary };
             let read = Read::for_base(at, None, Guarantee::Keys);
             let state = match cas {

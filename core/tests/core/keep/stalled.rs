@@ -72,7 +72,7 @@ fn secret_of_an_idle_task_fails_after_two_missed_wakeups_until_the_task_runs() {
 fn lease_of_a_stalled_task_is_served_with_a_warning_until_it_expires() {
     for (is_dropped, cause) in [(true, "has stopped"), (false, "isn't being run")] {
         let (Server { world, .. }, kept) = keep(ROLE);
-        let _upkeep = Some(kept.upkeep()).filter(|_| !is_dropped);
+        let _upkeep = (!is_dropped).then_some(kept.upkeep());
         for _ in 0..53 {
             world.pass(1);
             kept.current().unwrap();

@@ -58,7 +58,7 @@ impl Host for Link {
             }
             _ => {}
         }
-        self.idle.borrow_mut().extend(Some(request.node().clone()).filter(|_| !request.closes_connection()));
+        self.idle.borrow_mut().extend((!request.closes_connection()).then(|| request.node().clone()));
         self.world.send(request).await
     }
 

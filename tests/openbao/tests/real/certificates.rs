@@ -9,6 +9,7 @@ use baokit::{CertificateRequest, Client, Code, Credential};
 use serde_json::{Value, json};
 use tokio::io::duplex;
 use tokio_rustls::rustls::client::Resumption;
+use tokio_rustls::rustls::crypto::aws_lc_rs;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::server::WebPkiClientVerifier;
@@ -103,12 +104,18 @@ async fn tls_server_serves_five_certificate_lifetimes_without_a_failed_handshake
     std::fs::create_dir(&folder).unwrap();
     let file = kept.write_pem(folder.join("app.pem")).await.unwrap();
 
+    let provider = Arc::new(aws_lc_rs::default_provider());
+    let serving =
+        || ServerConfig::builder_with_provider(provider.clone()).with_safe_default_protocol_versions().unwrap();
     let (mut from_resolver, mut from_file, mut handshakes) = (BTreeSet::new(), BTreeSet::new(), 0);
     let end = tokio::time::Instant::now() + 5 * LIFETIME;
     while tokio::time::Instant::now() < end {
-        let trusting = ClientConfig::builder().with_root_certificates(roots.clone());
-        let verifier = WebPkiClientVerifier::builder(roots.clone()).build().unwrap();
-        let mutual = ServerConfig::builder().with_client_cert_verifier(verifier).with_cert_resolver(resolver.clone());
+        let trusting = ClientConfig::builder_with_provider(provider.clone())
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_root_certificates(roots.clone());
+        let verifier = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone()).build().unwrap();
+        let mutual = serving().with_client_cert_verifier(verifier).with_cert_resolver(resolver.clone());
         let presenting = trusting.clone().with_client_cert_resolver(resolver.clone());
         from_resolver.insert(handshake(mutual, presenting, "b.app.test").await);
 
@@ -116,7 +123,7 @@ async fn tls_server_serves_five_certificate_lifetimes_without_a_failed_handshake
         let chain: Vec<_> = CertificateDer::pem_slice_iter(&pem).map(Result::unwrap).collect();
         assert_eq!(chain.len(), 2);
         let key = PrivateKeyDer::from_pem_slice(&pem).unwrap();
-        let loaded = ServerConfig::builder().with_no_client_auth().with_single_cert(chain, key).unwrap();
+        let loaded = serving().with_no_client_auth().with_single_cert(chain, key).unwrap();
         from_file.insert(handshake(loaded, trusting.with_no_client_auth(), "127.0.0.1").await);
         handshakes += 2;
         tokio::time::sleep(Duration::from_millis(100)).await;

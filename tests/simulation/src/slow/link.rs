@@ -114,7 +114,7 @@ impl Host for Link {
         let Delays { round_trip, storage, .. } = delays.get();
         let is_status = ["/v1/sys/health", "/v1/sys/leader"].iter().any(|path| request.target().starts_with(path));
         let storage = if is_status { Duration::ZERO } else { storage };
-        let kept = Some(request.node().clone()).filter(|_| !request.closes_connection());
+        let kept = (!request.closes_connection()).then(|| request.node().clone());
         world.clock.sleep(round_trip / 2).await;
         let response = host.send(request).await;
         world.clock.sleep(storage + round_trip / 2).await;

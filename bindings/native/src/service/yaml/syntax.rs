@@ -1,41 +1,24 @@
 //! Finds what the deserializer would get wrong. It would silently turn the unquoted values `!Xy7pass`, `&Xy7pass` and
-//! `#Xy7pass` into null, and run out of memory on nested anchors.
+//! `#Xy7pass` into null.
 
 use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle, Tag};
-
-/// The deserializer copies each value once for every anchor around it. serde-saphyr has a budget for those copies only
-/// since 1.2, which needs a newer compiler than ours.
-const MAX_NESTED_ANCHORS: usize = 5;
 
 /// Returns the first problem and its line number. Stops at a syntax error, which the deserializer reports.
 pub(super) fn find_misread(text: &str) -> Option<(&'static str, usize)> {
     let (mut after_scalar, mut scalar_line) = ("", 0);
-    // For each open map or list, the number of anchors on it and around it.
-    let mut anchors = Vec::new();
     for (event, span) in Parser::new_from_str(text).map_while(Result::ok) {
-        let around = anchors.last().copied().unwrap_or(0);
-        match event {
-            Event::MappingStart(_, id, _) | Event::SequenceStart(_, id, _) => {
-                anchors.push(around + usize::from(id != 0))
-            }
-            Event::MappingEnd | Event::SequenceEnd => _ = anchors.pop(),
-            _ => {}
-        }
-        if around > MAX_NESTED_ANCHORS {
-            return Some(("more than 5 anchors inside each other; remove some", span.start.line()));
-        }
         if event.tag().is_some_and(|tag| !is_known(tag)) {
             let line = span.tag_start().unwrap_or(span.start).line();
             return Some(("an unknown tag; quote a value that starts with !", line));
         }
-        let Event::Scalar(value, style, anchor, tag) = &event else { continue };
-        if *style == ScalarStyle::Plain && is_read_as_null(value) {
+        let Event::Scalar { value, style, anchor_id, tag, .. } = &event else { continue };
+        if matches!(style, ScalarStyle::Plain { .. }) && is_read_as_null(value) {
             let is_omitted = value.is_empty() || span.is_empty();
             let line = if is_omitted { scalar_line } else { span.start.line() };
             if tag.as_ref().is_some_and(|tag| !tag.is_yaml_core_schema_tag("null")) {
                 return Some(("a tag on an empty or null value; quote the value", line));
             }
-            if is_omitted && *anchor != 0 {
+            if is_omitted && *anchor_id != 0 {
                 return Some(("an anchor without a value; quote a value that starts with &", line));
             }
             if is_omitted && starts_with_tight_comment(after_scalar) {

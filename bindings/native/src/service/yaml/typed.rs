@@ -1,60 +1,36 @@
 //! Preserves the spelling of YAML scalars. `0042` and `1.10` parse as numbers, but may be a PIN and a version.
 
-use serde::de::{Deserialize, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
-use serde_json::Value;
+use serde_json::Number;
+use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle};
+use zeroize::Zeroizing;
 
-/// A second pass over the YAML source that walks the parsed value, and restores the original string of each number
-/// that JSON would format differently.
-pub(super) struct RestoreLiterals<'a>(pub &'a mut Value);
-
-impl<'de> DeserializeSeed<'de> for RestoreLiterals<'_> {
-    type Value = ();
-
-    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
-        match self.0 {
-            Value::Number(number) => {
-                let typed = String::deserialize(deserializer)?;
-                if typed != number.to_string() {
-                    *self.0 = typed.into();
-                }
-                Ok(())
-            }
-            Value::Bool(_) => {
-                // Keep spellings such as `tRuE` as strings: the parser ignores case, but YAML 1.2 doesn't.
-                let typed = String::deserialize(deserializer)?;
-                if !matches!(typed.as_str(), "true" | "True" | "TRUE" | "false" | "False" | "FALSE") {
-                    *self.0 = typed.into();
-                }
-                Ok(())
-            }
-            Value::Object(_) => deserializer.deserialize_map(self),
-            Value::Array(_) => deserializer.deserialize_seq(self),
-            _ => IgnoredAny::deserialize(deserializer).map(drop),
+/// Returns the text with quotes around each word that must be read as a string. Line numbers stay the same.
+///
+/// Stops quoting at a syntax error, which the deserializer reports. Returns `None` if the parser doesn't locate a word.
+pub(super) fn quote_literals(text: &str) -> Option<Zeroizing<String>> {
+    // Even one-letter words need no more, so the buffer never moves and leaves no copy behind.
+    let mut quoted = Zeroizing::new(String::with_capacity(3 * text.len()));
+    let mut copied = 0;
+    for (event, span) in Parser::new_from_str(text).map_while(Result::ok) {
+        let Event::Scalar { value, style: ScalarStyle::Plain { .. }, tag: None, .. } = event else { continue };
+        if is_word(&value) && !keeps_its_type(&value) {
+            let end = span.end.byte_offset()?;
+            let before = text.get(copied..end)?.strip_suffix(&*value)?;
+            quoted.extend([before, "'", &value, "'"]);
+            copied = end;
         }
     }
+    quoted.push_str(text.get(copied..)?);
+    Some(quoted)
 }
 
-impl<'de> Visitor<'de> for RestoreLiterals<'_> {
-    type Value = ();
+/// Returns `true` if the value has only the characters of numbers and booleans. Any other value is a string anyway.
+fn is_word(value: &str) -> bool {
+    value.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_.+-".contains(&byte))
+}
 
-    fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("the same structure as in the first pass")
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
-        while let Some(key) = map.next_key::<String>()? {
-            match self.0.get_mut(&key) {
-                Some(value) => map.next_value_seed(RestoreLiterals(value))?,
-                None => drop(map.next_value::<IgnoredAny>()?),
-            }
-        }
-        Ok(())
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<(), A::Error> {
-        for value in self.0.as_array_mut().into_iter().flatten() {
-            list.next_element_seed(RestoreLiterals(value))?;
-        }
-        list.next_element::<IgnoredAny>().map(drop)
-    }
+/// Returns `true` for YAML 1.2's booleans and nulls, and for a number that JSON would format in the same way.
+fn keeps_its_type(word: &str) -> bool {
+    matches!(word, "" | "true" | "True" | "TRUE" | "false" | "False" | "FALSE" | "null" | "Null" | "NULL")
+        || word.parse::<Number>().is_ok_and(|number| *Zeroizing::new(number.to_string()) == word)
 }

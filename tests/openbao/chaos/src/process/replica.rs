@@ -120,7 +120,8 @@ impl Replica {
 /// Returns the binary in `SECRETS_API`, or else the one that cargo built beside this binary or test.
 fn program() -> Result<PathBuf> {
     let own = env::current_exe().map_err(failed)?;
-    let built = || own.ancestors().skip(1).take(2).map(|folder| folder.join("secrets-api")).find(|path| path.is_file());
+    // A test runs from `build/PACKAGE/HASH/out` below the folder of the binaries.
+    let built = || own.ancestors().skip(1).take(5).map(|folder| folder.join("secrets-api")).find(|path| path.is_file());
     env::var_os("SECRETS_API").map(PathBuf::from).or_else(built).ok_or_else(|| failed("it isn't built"))
 }
 

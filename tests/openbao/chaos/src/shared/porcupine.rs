@@ -55,5 +55,5 @@ async fn run(file: &Path) -> Result<Vec<String>> {
 }
 
 fn failed(reason: impl Display) -> Error {
-    Error::new(format!("the history could not be checked: {reason}"), "check that Go 1.19 or later is on the PATH")
+    Error::new(format!("the history could not be checked: {reason}"), "check that Go 1.27 or later is on the PATH")
 }

@@ -66,7 +66,6 @@ async fn switching_role_owns_nothing_and_its_revocation_ends_its_sessions() {
     servers.post(REVOKE_ALL, json!({})).await;
 }
 
-#[cfg(feature = "sqlx")]
 mod migrator {
     use std::path::Path;
     use std::time::Duration;

@@ -34,7 +34,6 @@ async fn deadpool_survives_a_revocation_and_reports_a_closed_handle() {
     assert!(causes.iter().any(|cause| cause.starts_with("CLIENT_CLOSED")), "{causes:?}");
 }
 
-#[cfg(feature = "sqlx")]
 #[tokio::test]
 async fn sqlx_survives_revocations_and_closes_with_its_handle() {
     use baokit_postgres::sqlx::connect;
@@ -69,7 +68,6 @@ async fn sqlx_survives_revocations_and_closes_with_its_handle() {
     until(async || pool.size() == 0).await;
 }
 
-#[cfg(feature = "sqlx")]
 #[tokio::test]
 async fn full_sqlx_pool_notices_a_rejected_login() {
     use sqlx::postgres::PgPoolOptions;
@@ -86,7 +84,6 @@ async fn full_sqlx_pool_notices_a_rejected_login() {
     crate::support::until(async || pool.connect_options().get_username() != first).await;
 }
 
-#[cfg(feature = "sqlx")]
 #[tokio::test]
 async fn sqlx_pool_with_an_idle_connection_notices_a_rotation() {
     use std::time::Duration;
@@ -121,7 +118,6 @@ async fn sqlx_pool_with_an_idle_connection_notices_a_rotation() {
     assert_eq!(taken.len(), 4, "logins still fail");
 }
 
-#[cfg(feature = "sqlx")]
 #[tokio::test]
 async fn sqlx_pool_with_an_idle_connection_survives_a_freeze() {
     use std::time::Duration;
@@ -144,7 +140,6 @@ async fn sqlx_pool_with_an_idle_connection_survives_a_freeze() {
     }
 }
 
-#[cfg(feature = "sqlx")]
 #[tokio::test]
 async fn sqlx_runs_the_applications_hook() {
     use sqlx::Executor;
@@ -161,7 +156,6 @@ async fn sqlx_runs_the_applications_hook() {
     assert_eq!(sqlx::query_scalar::<_, String>("SHOW app.tenant").fetch_one(&pool).await.unwrap(), "none");
 }
 
-#[cfg(feature = "sqlx")]
 #[tokio::test]
 async fn sqlx_waits_for_a_database_that_is_starting() {
     use sqlx::postgres::PgPoolOptions;

@@ -15,12 +15,6 @@ private const val FFI = "org/baokit/ffi"
 
 class OverloadsTest {
     @Test
-    fun `every call with a status uses ours`() {
-        // These are uniffiRustCall and uniffiRustCallWithError, which are inlined.
-        assertSelected(Regex("""UniffiLib\.(?!\w+_rust_future_)\w+:.*UniffiRustCallStatus;\)"""), "$FFI/Statuses.take:")
-    }
-
-    @Test
     fun `every suspend function uses ours`() {
         assertSelected(Regex("""\.uniffiRustCallAsync:"""), "$FFI/CallsKt.uniffiRustCallAsync:")
     }
@@ -29,12 +23,6 @@ class OverloadsTest {
     fun `every async callback uses ours`() {
         // This is uniffiTraitInterfaceCallAsyncWithError, which is inlined.
         assertSelected(Regex("""BaokitKt\.getUniffiForeignFutureHandleMap:(?s:.*)\.insert:"""), "CoroutineStart.UNDISPATCHED")
-    }
-
-    @Test
-    fun `nothing uses UniFFI's check of a status`() {
-        val callers = methods.filter { "uniffiCheckCallStatus:" in it }.map(::declaration)
-        assertEquals(emptyList<String>(), callers.filterNot { " uniffiRustCall" in it || " access$" in it })
     }
 
     /** Checks that each method that matches [caller] refers to [ours]. */

@@ -4,6 +4,7 @@ package org.baokit.ffi
 
 import com.sun.jna.CallbackThreadInitializer
 import com.sun.jna.Native
+import com.sun.jna.Pointer
 import kotlinx.coroutines.CancellationException
 import kotlinx.coroutines.CoroutineDispatcher
 import kotlinx.coroutines.CoroutineStart
@@ -46,7 +47,7 @@ internal fun keepNativeThreadsAttached() {
 internal suspend fun <T, F : Any, E : Exception> uniffiRustCallAsync(
     rustFuture: Long,
     pollFunc: (Long, UniffiRustFutureContinuationCallback, Long) -> Unit,
-    completeFunc: (Long, UniffiRustCallStatus) -> F,
+    completeFunc: (Long, Pointer) -> F,
     freeFunc: (Long) -> Unit,
     liftFunc: (F) -> T,
     errorHandler: UniffiRustCallStatusErrorHandler<E>,
@@ -76,6 +77,17 @@ internal suspend fun <T, F : Any, E : Exception> uniffiRustCallAsync(
     } finally {
         freeFunc(rustFuture)
     }
+}
+
+/** Makes a native call, and throws its failure. UniFFI's function for that is private. */
+private inline fun <T> withStatus(errorHandler: UniffiRustCallStatusErrorHandler<out Exception>, call: (Pointer) -> T): T {
+    val buffer = UniffiRustCallStatusBuffer.get()
+    val result = call(buffer)
+    // The code is the first field, and a successful call changes nothing.
+    if (buffer.getByte(0) == UNIFFI_CALL_SUCCESS) return result
+    val status = UniffiRustCallStatusBuffer.takeFailure(buffer)
+    if (status.isError()) throw errorHandler.lift(status.error_buf)
+    throw InternalException(if (status.error_buf.len > 0) FfiConverterString.lift(status.error_buf) else "Rust panic")
 }
 
 /** Completes each poll: before it returns if the call is ready, and otherwise when the call is woken or freed. */
