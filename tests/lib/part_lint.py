@@ -65,8 +65,8 @@ def _tsc_errors(status: int | None, text: str) -> str:
     messages = [line for line in text.splitlines() if line[:1].strip()]
     # A syntax error (TS1xxx) counts in any file, because tsc then checks no types.
     errors = [it for it in messages if re.search(r"TS1\d{3}:", it) or not (it.startswith(exempt) or BUILT_IMPORT.search(it))]
-    # The ignored errors explain status 1, but no other.
-    return "\n".join(errors) or ("" if status == (1 if messages else 0) else f"exit status {status}")
+    # The ignored errors explain status 2, but no other.
+    return "\n".join(errors) or ("" if status == (2 if messages else 0) else f"exit status {status}")
 
 
 def workflows(part: Part) -> None:

@@ -7,12 +7,12 @@
 // `AsyncLocalStorage.snapshot()` at import won't do: if a request imports baokit, the function of every client would
 // see that request, even if each request creates its own client.
 
-import { isNode, isWorker } from "./exchange.js";
+import { isWorker } from "./exchange.js";
 import { loadBuiltin } from "./node-transport.js";
 
 /** @typedef {(callback: () => void) => any} Escape Calls `callback` without an async context. */
 
-/** The symbols under which Node's `AsyncResource` keeps its context: before Node 24, and since. */
+/** The symbols under which Node's `AsyncResource` keeps its context: with `--no-async-context-frame`, and by default. */
 const NODE_CONTEXT_KEYS = ["kResourceStore", "context_frame"];
 
 /** @type {Escape} */
@@ -42,7 +42,7 @@ function inClearedContext(callback) {
 /** The WebAssembly module `(module (import "" "" (global i32)))`. */
 const ONE_IMPORT = [0, 97, 115, 109, 1, 0, 0, 0, 2, 6, 1, 0, 0, 3, 127, 0];
 
-/** Bun and Node 20 read a module's imports in a task without a context, after they have compiled it. @type {Escape} */
+/** Bun reads a module's imports in a task without a context, after it has compiled it. @type {Escape} */
 function inCompilerTask(callback) {
   return WebAssembly.instantiate(new Uint8Array(ONE_IMPORT), {
     get ""() {
@@ -63,7 +63,7 @@ function inAbortEvent(callback) {
  */
 function selectEscape() {
   if (loadBuiltin) return inEmptyResource;
-  if (isNode || "Bun" in globalThis) return inCompilerTask;
+  if ("Bun" in globalThis) return inCompilerTask;
   if (denoCore?.getAsyncContext && denoCore.setAsyncContext) return inClearedContext;
   return isWorker ? inAbortEvent : undefined;
 }

@@ -116,7 +116,7 @@ export function classify(error) {
   if (chain.some((cause) => UNPROCESSED_TEXT.test(cause?.message))) return { failure: "connect", reason: "the server refused the HTTP/2 stream" };
   // The Fetch standard blocks the ports of some other protocols, such as 25 and 6000. Node gives no code for that.
   if (chain.some((cause) => cause?.message === "bad port")) return { failure: "connect", reason: "fetch blocks this port" };
-  // Node's parser errors for a response that isn't HTTP. The newest Node gives no code.
+  // Node's parser errors for a response that isn't HTTP. Node 26 gives no code.
   if (reason.startsWith("HPE_") || reason === "HTTPParserError") return { failure: "not-http", reason };
   const isPlain = reason === "ERR_SSL_WRONG_VERSION_NUMBER" || reason === "ERR_SSL_PACKET_LENGTH_TOO_LONG";
   return { failure: "after-send", reason: isPlain ? `${reason}: if the port doesn't use TLS, use http://` : reason };

@@ -58,7 +58,7 @@ export interface Options extends SharedOptions, LoginFunctions {
   fetch?: ((input: string, init: RequestInit) => Promise<Response>) | undefined;
   /**
    * `node` sends requests with `node:http` and `node:https`, which is faster than `fetch`, but bypasses its mocks and undici's
-   * dispatcher and proxy. It needs Node 20.16 or later, and can't be combined with `fetch`. Default: `fetch`, unless a TLS setting is used.
+   * dispatcher and proxy. It needs Node, and can't be combined with `fetch`. Default: `fetch`, unless a TLS setting is used.
    */
   transport?: "node" | null | undefined;
 }

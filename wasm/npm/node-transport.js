@@ -6,7 +6,7 @@ import { bodyFailure, classify, tooLarge } from "./failure.js";
 
 /** @import { Outcome, Request } from "./exchange.js" */
 
-/** Loads a module of Node. It is undefined in other runtimes, and before Node 20.16. @type {((name: string) => any) | undefined} */
+/** Loads a module of Node. It is undefined in other runtimes. @type {((name: string) => any) | undefined} */
 export const loadBuiltin = isNode ? /** @type {any} */ (globalThis).process.getBuiltinModule : undefined;
 
 /** Sends requests on the connections of an agent. */

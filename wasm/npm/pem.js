@@ -20,7 +20,7 @@ const RETRY_DELAY = 1000;
 export async function writePem(path, current, next) {
   const load = /** @type {any} */ (globalThis).process?.getBuiltinModule;
   if (!isNode || !load) {
-    throw failure("NOT_SUPPORTED", "writePem", "it needs Node 20.16 or later", "take the certificate from current() and changes()");
+    throw failure("NOT_SUPPORTED", "writePem", "it needs Node", "take the certificate from current() and changes()");
   }
   // The application may change its working directory later.
   const file = load("node:path").resolve(string(path, "path"));

@@ -14,6 +14,6 @@ export function selectTransport(fetch, transport) {
   if (transport !== "node") wrong("transport", '"node", or omitted to use fetch', SETTING);
   if (fetch) throw mistake('transport: "node" doesn\'t call the option fetch: remove one of them', SETTING);
   const node = sharedTransport();
-  if (!node) throw mistake('transport: "node" needs Node 20.16 or later: remove it to use fetch', SETTING);
+  if (!node) throw mistake('transport: "node" needs Node: remove it to use fetch', SETTING);
   return node;
 }

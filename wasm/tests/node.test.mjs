@@ -380,7 +380,7 @@ test("requests use the fetch option, a mocked global fetch and the global dispat
   mocked.mock.restore();
 
   // Where undici's setGlobalDispatcher puts one.
-  const dispatch = t.mock.method(globalThis[Symbol.for("undici.globalDispatcher.1")], "dispatch");
+  const dispatch = t.mock.method(globalThis[Symbol.for("undici.globalDispatcher.2")], "dispatch");
   await read(client);
   const dispatched = dispatch.mock.calls.filter((call) => call.arguments[0].path !== LIVENESS_QUERY);
   assert.deepEqual([dispatched.length, seen.length], [1, 2]);

@@ -10,7 +10,7 @@ import { DiagLogLevel, SpanStatusCode, diag, metrics, propagation, trace } from 
 import { W3CTraceContextPropagator } from "@opentelemetry/core";
 import { HttpInstrumentation } from "@opentelemetry/instrumentation-http";
 import { UndiciInstrumentation } from "@opentelemetry/instrumentation-undici";
-import { AlwaysOffSampler } from "@opentelemetry/sdk-trace-base";
+import { AlwaysOffSampler } from "@opentelemetry/sdk-trace";
 import { Client } from "baokit";
 import { instrument } from "baokit/opentelemetry";
 import { DevServer } from "baokit/testing";

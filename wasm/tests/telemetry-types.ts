@@ -1,13 +1,13 @@
 // Uses the types of the observer and of baokit/opentelemetry, for `tsc --strict`.
 
 import { MeterProvider } from "@opentelemetry/sdk-metrics";
-import { BasicTracerProvider } from "@opentelemetry/sdk-trace-base";
+import { TracerProvider } from "@opentelemetry/sdk-trace";
 import type { Client, Observer, OperationStats, Stats } from "baokit";
 import { instrument } from "baokit/opentelemetry";
 
 export function example(client: Client): number {
   instrument(client);
-  instrument(client, { tracerProvider: new BasicTracerProvider(), meterProvider: new MeterProvider(), includePaths: true });
+  instrument(client, { tracerProvider: new TracerProvider(), meterProvider: new MeterProvider(), includePaths: true });
   // @ts-expect-error: there is no such option.
   instrument(client, { tracer: null });
 

@@ -3,7 +3,7 @@
 import { context } from "@opentelemetry/api";
 import { AsyncLocalStorageContextManager } from "@opentelemetry/context-async-hooks";
 import { AggregationTemporality, MeterProvider, MetricReader } from "@opentelemetry/sdk-metrics";
-import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from "@opentelemetry/sdk-trace-base";
+import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } from "@opentelemetry/sdk-trace";
 
 context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable());
 
@@ -16,7 +16,7 @@ class Reader extends MetricReader {
 export function sdk({ sampler } = {}) {
   const [started, exporter] = [[], new InMemorySpanExporter()];
   const order = { onStart: (span) => started.push(span), onEnd() {} };
-  const tracerProvider = new BasicTracerProvider({ sampler, spanProcessors: [order, new SimpleSpanProcessor(exporter)] });
+  const tracerProvider = new TracerProvider({ sampler, spanProcessors: [order, new SimpleSpanProcessor({ exporter })] });
   // A cumulative reader would repeat the last value of a gauge that is no longer observed.
   const reader = new Reader({ aggregationTemporalitySelector: () => AggregationTemporality.DELTA });
   const meterProvider = new MeterProvider({ readers: [reader] });

@@ -1,4 +1,4 @@
-// Decodes an embedded module. Node 20 and older browsers have no `Uint8Array.fromBase64`.
+// Decodes an embedded module. Older browsers have no `Uint8Array.fromBase64`.
 
 /** @param {string} encoded */
 export function decode(encoded) {

@@ -14,8 +14,8 @@ function readModule() {
   // Only a CommonJS loader sets this. In a bundle, `__dirname` could lead to the module of another version.
   if (!module.filename) return undefined;
   try {
-    // Jest's mocks replace `require("node:fs")`, which is only needed before Node 20.16.
-    const fs = /** @type {any} */ (globalThis).process.getBuiltinModule?.("node:fs") ?? require("node:fs");
+    // Jest's mocks replace `require("node:fs")`.
+    const fs = /** @type {any} */ (globalThis).process.getBuiltinModule("node:fs");
     // File tracers such as nft recognize a path that starts with `__dirname`.
     return fs.readFileSync(`${__dirname}/../wasm/baokit_bg.wasm`);
   } catch {

@@ -2,6 +2,6 @@
 
 import { resolveReferences } from "baokit";
 
-process.loadEnvFile(".env.secrets"); // Node 20.12 or later; omit it if the variables are already set
+process.loadEnvFile(".env.secrets"); // Omit it if the variables are already set
 await resolveReferences(process.env);
 await import("next/dist/bin/next");
