@@ -60,7 +60,7 @@ def maven(artifact: str) -> Path:
     """Downloads `group:name:version:type` from Maven Central, and returns the file."""
 
     def install(folder: Path) -> None:
-        copy = ["org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy", f"-DoutputDirectory={folder}"]
+        copy = ["org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy", f"-DoutputDirectory={folder}"]
         quiet = ["--batch-mode", "--quiet", "--no-transfer-progress", "--strict-checksums"]
         retry(["mvn", *quiet, *copy, f"-Dartifact={artifact}", f"-Dmaven.repo.local={folder / 'repository'}"])
         shutil.rmtree(folder / "repository")

@@ -10,14 +10,14 @@ from pathlib import Path
 
 import built
 import downloads
-import tools
 from children import ROOT, CannotRun, run
 from report import Part
 
 BINDING = ROOT / "bindings" / "uniffi"
 BUILD = ROOT / "target" / "uniffi"
-JAVA = 17
-JDKS = {"8": "8.0.472", "25": "25.0.2"}
+JAVA = 25
+MAVEN_VERSION = (3, 10)
+JDKS = {"8": "8.0.472", "17": "17.0.18", "25": "25.0.2"}
 GRADLE = "9.3.1"
 # These JVMs are too short-lived to gain from the optimising compiler.
 OPTIONS = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
@@ -26,16 +26,19 @@ MAVEN = [
     "env", f"MAVEN_OPTS={' '.join(OPTIONS)}", "mvn", "-Dkotlin.compiler.daemon=false", "--batch-mode", "--no-transfer-progress",
     "-Dstyle.color=never", "-Djansi.mode=strip", "--strict-checksums", REPOSITORY,
 ]
-DEPENDENCY_PLUGIN = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1"
+DEPENDENCY_PLUGIN = "org.apache.maven.plugins:maven-dependency-plugin:3.11.0"
 _INSTALLING = threading.Lock()
 
 
-def install_maven() -> None:
-    """Installs Maven, and checks its Java, which JAVA_HOME selects."""
-    tools.system_package("mvn", "maven")
-    found = re.search(r"^Java version: (?:1\.)?(\d+)", run(["mvn", "--version"], timeout=60, quiet=True)[1], re.MULTILINE)
-    if not found or int(found[1]) < JAVA:
-        raise CannotRun(f"Maven needs Java {JAVA} or later: install a JDK such as openjdk-{JAVA}-jdk-headless, and set JAVA_HOME")
+def check_maven() -> None:
+    """Checks the versions of Maven and of its Java, which JAVA_HOME selects."""
+    text = run(["mvn", "--version"], timeout=60, quiet=True)[1] if shutil.which("mvn") else ""
+    maven = re.search(r"Apache Maven (\d+)\.(\d+)", text)
+    if not maven or (int(maven[1]), int(maven[2])) < MAVEN_VERSION:
+        raise CannotRun("install Maven {}.{} or later, then run the tests again".format(*MAVEN_VERSION))
+    java = re.search(r"^Java version: (\d+)", text, re.MULTILINE)
+    if not java or int(java[1]) < JAVA:
+        raise CannotRun(f"Maven needs Java {JAVA} or later: install that JDK, and set JAVA_HOME")
 
 
 def install_jar() -> None:
@@ -86,6 +89,11 @@ def application(part: Part, project: Path, name: str) -> list[str]:
 def jdk(version: str) -> Path:
     """Installs a JDK, and returns the folder of its commands."""
     return downloads.conda(f"openjdk={JDKS[version]}")
+
+
+def home(version: str) -> Path:
+    """Installs a JDK, and returns its JAVA_HOME."""
+    return (jdk(version) / "java").resolve().parents[1]
 
 
 def gradle(project: Path, **properties: object) -> list[str | Path]:

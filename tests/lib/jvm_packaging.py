@@ -19,7 +19,7 @@ def r8(part: Part, project: Path, jars: list[Path]) -> list[str]:
     rules = project / "r8.pro"
     rules.write_text(ENTRY_POINT)
     output = project / "r8.jar"
-    command = [*jvm.java(downloads.maven(R8)), "com.android.tools.r8.R8", "--release", "--classfile", "--lib", _java_home()]
+    command = [*jvm.java(downloads.maven(R8)), "com.android.tools.r8.R8", "--release", "--classfile", "--lib", jvm.home("17")]
     part.require("R8", [*command, "--pg-conf", rules, "--output", output, project / "target/classes/app/Main.class", *jars])
     return [*jvm.java(output), "app.Main"]
 
@@ -32,7 +32,8 @@ def proguard(part: Part, project: Path, jars: list[Path]) -> list[str]:
         lines.append(f"-injars '{jar}'(!META-INF/**)")
         with zipfile.ZipFile(jar) as archive:
             lines += [archive.read(name).decode() for name in archive.namelist() if name.startswith("META-INF/proguard/")]
-    lines += [f"-outjars '{output}'", "-libraryjars <java.home>/jmods(!**.jar;!module-info.class)", "-dontnote"]
+    # Temurin 25 has no jmods.
+    lines += [f"-outjars '{output}'", f"-libraryjars '{jvm.home('17')}/jmods'(!**.jar;!module-info.class)", "-dontnote"]
     # As in the README: this optimisation produces invalid bytecode for Kotlin's coroutines.
     lines.append("-optimizations !method/specialization/*")
     rules = project / "proguard.pro"

@@ -69,7 +69,7 @@ def robolectric(part: Part) -> None:
             shutil.unpack_archive(library, library.with_suffix(""), "zip")
         # One JVM for each level, because only one class loader can load a native library.
         for level in (MIN_SDK, NEWEST_SDK):
-            command = [*maven, f"-Djvm={jvm.jdk('25') / 'java'}", f"-Dapi.level={level}", "surefire:test"]
+            command = [*maven, f"-Dapi.level={level}", "surefire:test"]
             with _servers(programs) as (openbao, secrets_api), flow_server(part, "android") as flows:
                 urls = {"BAOKIT_OPENBAO_URL": openbao, "BAOKIT_SECRETS_API_URL": secrets_api, "BAOKIT_FLOWS": flows}
                 part.surefire(f"API level {level}", command, env=urls)

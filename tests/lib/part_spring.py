@@ -18,7 +18,7 @@ EXAMPLE = ROOT / "examples" / "spring-boot"
 GUIDE = ROOT / "docs" / "guide" / "spring-boot.md"
 JAR = Path("target") / "notes.jar"
 # The edits of the example's pom.xml for each variant.
-BOOT_3 = {"4.2.0": "3.5.16", "starter-webmvc": "starter-web", "starter-flyway": "starter"}
+BOOT_3 = {"4.2.1": "3.5.16", "starter-webmvc": "starter-web", "starter-flyway": "starter"}
 CLOUD_VAULT = BOOT_3 | {
     "org.baokit": "org.springframework.cloud",
     "baokit-spring-boot-starter": "spring-cloud-starter-vault-config",

@@ -58,7 +58,9 @@ def oldest_kotlin(part: Part) -> None:
     jvm.install_jar()
     with tempfile.TemporaryDirectory() as folder:
         project = jvm.copy_project(BINDING / "kotlin-tests", folder)
-        _run_tests(part, project, "kotlin-1.9", "-Dkotlin.version=1.9.25", f"-Dtest={ON_KOTLIN_1_9}", "test")
+        # That compiler can't read the classes of a newer JDK.
+        java_home = str(jvm.home("17"))
+        _run_tests(part, project, "kotlin-1.9", "-Dkotlin.version=1.9.25", f"-Dtest={ON_KOTLIN_1_9}", "test", JAVA_HOME=java_home)
 
 
 def jvms(part: Part) -> None:
@@ -104,7 +106,7 @@ def _test_project() -> Path:
     return jvm.copy_project(BINDING / "kotlin-tests", folder)
 
 
-def _run_tests(part, project, face, *arguments):
+def _run_tests(part, project, face, *arguments, **variables):
     """Runs the tests of `kotlin` on the jar's library, and the others on the mobile one, whose default transport is OkHttp."""
     command, is_mobile = [*MAVEN, "--file", project, *arguments], face != "kotlin"
     environment = {
@@ -115,6 +117,7 @@ def _run_tests(part, project, face, *arguments):
         "BAOKIT_THREAD_LIMIT": str(ROOT / "tests" / "platforms" / "thread_limit.c"),
         "BAOKIT_URI_JOIN": str(ROOT / "tests" / "vectors" / "uri_join.json"),
         "BAOKIT_LIBRARY": "mobile" if is_mobile else "desktop",
+        **variables,
     }
     if is_mobile:
         # JNA prefers a library on this path to the one in the jar.
@@ -163,7 +166,7 @@ def _java_8(part: Part, programs: Path, project: Path, jars: list[Path]) -> None
 
 def _native_access(part: Part, programs: Path, project: Path, jars: list[Path]) -> None:
     """The README's options suffice on a JVM that denies native access, as a future JDK will."""
-    java, path = [programs / "baokit-devserver", jvm.jdk("25") / "java", "--illegal-native-access=deny"], _path(project, jars)
+    java, path = [programs / "baokit-devserver", "java", "--illegal-native-access=deny"], _path(project, jars)
     on_class_path = ["--enable-native-access=ALL-UNNAMED", "-cp", path, "app.Main"]
     part.check("Java 25, class path", [*java, *on_class_path], expect=says(JAVA_APP_OUTPUT))
     on_module_path = ["--enable-native-access=com.sun.jna", "--module-path", path, "--module", "app/app.Main"]

@@ -21,7 +21,7 @@
       <plugin>
         <groupId>org.codehaus.mojo</groupId>
         <artifactId>exec-maven-plugin</artifactId>
-        <version>3.6.2</version>
+        <version>3.8.1</version>
         <configuration>
           <executable>java</executable>
           <!-- A separate process, because ktlint doesn't find its rules inside Maven's. -->

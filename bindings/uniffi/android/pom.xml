@@ -25,7 +25,7 @@
       <!-- JNA's jar has no libraries for Android. -->
       <groupId>net.java.dev.jna</groupId>
       <artifactId>jna</artifactId>
-      <version>5.18.1</version>
+      <version>5.19.1</version>
       <type>aar</type>
     </dependency>
     <dependency>

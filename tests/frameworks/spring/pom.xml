@@ -10,8 +10,8 @@
 
   <properties>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
-    <maven.compiler.release>17</maven.compiler.release>
-    <boot.version>4.2.0</boot.version>
+    <maven.compiler.release>25</maven.compiler.release>
+    <boot.version>4.2.1</boot.version>
     <boot.sources>src/boot4/java</boot.sources>
     <cloud.version>5.1.1</cloud.version>
     <!-- Boot 4 split these from Boot 3's larger modules. -->
@@ -76,11 +76,11 @@
     <plugins>
       <plugin>
         <artifactId>maven-resources-plugin</artifactId>
-        <version>3.3.1</version>
+        <version>3.5.0</version>
       </plugin>
       <plugin>
         <artifactId>maven-compiler-plugin</artifactId>
-        <version>3.14.1</version>
+        <version>3.16.0</version>
         <configuration><parameters>true</parameters></configuration>
         <executions>
           <execution>
@@ -96,7 +96,7 @@
       </plugin>
       <plugin>
         <artifactId>maven-surefire-plugin</artifactId>
-        <version>3.5.4</version>
+        <version>3.7.0</version>
         <configuration><argLine>-XX:TieredStopAtLevel=1 -XX:+UseSerialGC</argLine></configuration>
       </plugin>
     </plugins>

@@ -10,7 +10,7 @@
     <dependency>
       <groupId>com.guardsquare</groupId>
       <artifactId>proguard-base</artifactId>
-      <version>7.8.1</version>
+      <version>7.10.0</version>
     </dependency>
   </dependencies>
 </project>

@@ -15,7 +15,7 @@
     <kotlin.compiler.jvmTarget>17</kotlin.compiler.jvmTarget>
     <kotlin.version>2.2.21</kotlin.version>
     <okhttp.version>4.12.0</okhttp.version>
-    <jna.version>5.18.1</jna.version>
+    <jna.version>5.19.1</jna.version>
     <!-- Each Robolectric release accepts one build of each API level: see its DefaultSdkProvider. -->
     <robolectric.version>4.18.1</robolectric.version>
     <android.24>7.0.0_r1-robolectric-r1-i7</android.24>
@@ -82,12 +82,12 @@
       <!-- The vector runner uses this and the next. -->
       <groupId>org.junit.jupiter</groupId>
       <artifactId>junit-jupiter-api</artifactId>
-      <version>5.14.1</version>
+      <version>6.1.3</version>
     </dependency>
     <dependency>
       <groupId>com.fasterxml.jackson.core</groupId>
       <artifactId>jackson-databind</artifactId>
-      <version>2.20.1</version>
+      <version>2.23.1</version>
     </dependency>
     <dependency>
       <!-- The SDK's android.jar isn't in a Maven repository. This and the old stubs below take its place. -->
@@ -111,7 +111,7 @@
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-dependency-plugin</artifactId>
-        <version>3.8.1</version>
+        <version>3.11.0</version>
         <executions>
           <execution>
             <id>android</id>
@@ -174,23 +174,23 @@
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-resources-plugin</artifactId>
-        <version>3.3.1</version>
+        <version>3.5.0</version>
       </plugin>
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-compiler-plugin</artifactId>
-        <version>3.14.1</version>
+        <version>3.16.0</version>
       </plugin>
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-surefire-plugin</artifactId>
-        <version>3.5.4</version>
+        <version>3.5.6</version>
         <dependencies>
           <dependency>
             <!-- Robolectric runs on JUnit 4. Surefire would choose JUnit 5, because its API is present. -->
             <groupId>org.apache.maven.surefire</groupId>
             <artifactId>surefire-junit4</artifactId>
-            <version>3.5.4</version>
+            <version>3.5.6</version>
           </dependency>
         </dependencies>
         <configuration>

@@ -76,7 +76,8 @@ object ClosingApplication {
 /** Runs an application in a new JVM, and returns its output. */
 fun outputOf(application: String, url: String): String {
     val java = File(System.getProperty("java.home"), "bin/java").path
-    val command = listOf(java, "-XX:TieredStopAtLevel=1", "-cp", System.getProperty("java.class.path"), application, url)
+    val options = listOf("-XX:TieredStopAtLevel=1", "--enable-native-access=ALL-UNNAMED")
+    val command = listOf(java) + options + listOf("-cp", System.getProperty("java.class.path"), application, url)
     val process = ProcessBuilder(command).redirectErrorStream(true).start()
     return Child(process).use {
         assertTrue(process.waitFor(90, TimeUnit.SECONDS)) { "the process is still running" }

@@ -29,7 +29,8 @@ class ThreadsTest {
     fun `blocking in suspend main after a request does not deadlock`() = withServer("dev server") { url ->
         runBlocking { root(url).close() }
         val java = File(System.getProperty("java.home"), "bin/java").path
-        val program = ProcessBuilder(java, "-cp", System.getProperty("java.class.path"), "MainKt").redirectErrorStream(true)
+        val options = listOf("--enable-native-access=ALL-UNNAMED", "-cp", System.getProperty("java.class.path"))
+        val program = ProcessBuilder(listOf(java) + options + "MainKt").redirectErrorStream(true)
         program.environment() += mapOf("OPENBAO_URL" to url, "OPENBAO_TOKEN" to "root", "TENANT_ALLOWED_MOUNTS" to "secret")
         val output = File.createTempFile("baokit", ".log")
         val process = program.redirectOutput(output).start()
