@@ -57,7 +57,7 @@ PLATFORMS = {
         "windows-2025", "win_amd64", "x86_64-pc-windows-msvc", "win32-x86-64/baokit_uniffi.dll"
     ),
 }
-ALPINE = "alpine:3.22"
+ALPINE = "python:3.15-alpine"
 JAR = f"baokit-{VERSION}.jar"
 CLASS_PATH = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:build-classpath"
 ROTATED = "rotated: version 1 -> 2"
@@ -135,7 +135,7 @@ def only(names: list[str], pattern: str) -> str:
 
 def run_in_alpine(packages: Path, name: str) -> None:
     """Runs this script in a container. The job itself can't run in one, because on arm64, actions don't support Alpine."""
-    install = "apk add --no-cache python3 openjdk21-jdk maven"
+    install = "apk add --no-cache openjdk25-jdk maven"
     script = f"{install} && python3 -B /baokit/release/platforms.py quickstarts /packages {name}"
     volumes = [f"--volume={ROOT}:/baokit:ro", f"--volume={packages}:/packages:ro"]
     run(ROOT, "docker", "run", "--rm", *volumes, ALPINE, "sh", "-c", script, expect=f"{name}: ok")

@@ -49,14 +49,14 @@ def require_programs(uses_traefik: bool) -> None:
     # HAProxy is often installed outside an ordinary user's PATH.
     path = os.pathsep.join([os.environ.get("PATH", ""), "/usr/local/sbin", "/usr/sbin", "/sbin"])
     has_haproxy = shutil.which(os.environ.get("HAPROXY_BIN") or "haproxy", path=path)
-    has_rust = _version("cargo", "--version") >= (1, 88)
+    has_rust = _version("cargo", "--version") >= (1, 100)
     required = [
-        (has_rust, "Rust 1.88 or later: https://rustup.rs"),
+        (has_rust, "Rust 1.100 or later: https://rustup.rs"),
         (not has_rust or shutil.which("rustup") or _has_wasm_target(), f"Rust's target {WASM}: https://rustup.rs"),
         (shutil.which("cc"), "a C compiler: `apt-get install build-essential`"),
-        (_version("node", "--version") >= (20, 0), "Node 20 or later: https://nodejs.org/en/download"),
-        (shutil.which("npm"), "npm: it comes with Node, or `apt-get install npm`"),
-        (_version(sys.executable, "-m", "pip", "--version"), "pip: `apt-get install python3-pip`"),
+        (_version("node", "--version") >= (26, 0), "Node 26 or later: https://nodejs.org/en/download"),
+        (shutil.which("npm"), "npm: it comes with Node"),
+        (_version(sys.executable, "-m", "pip", "--version"), "pip: `python3 -m ensurepip`"),
         (uses_traefik or has_haproxy, f"Traefik 3.7 or later: {INSTALL_TRAEFIK}. Or HAProxy: `apt-get install haproxy`"),
     ]
     missing = [f"\n  - {advice}" for is_present, advice in required if not is_present]

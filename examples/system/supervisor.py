@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
-from typing import IO, TypeVar
+from typing import IO
 
 ROOT = Path(__file__).resolve().parents[2]
 SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT)
@@ -18,7 +18,6 @@ START_TIMEOUT = 60
 STOP_TIMEOUT = 15
 
 Command = Sequence[str | Path]
-T = TypeVar("T")
 
 
 class Failure(Exception):
@@ -45,7 +44,7 @@ def ignore_signals() -> None:
 
 
 @contextmanager
-def spawn(command: Command, env: Mapping[str, str], output: IO[str] | None) -> Iterator["subprocess.Popen[bytes]"]:
+def spawn(command: Command, env: Mapping[str, str], output: IO[str] | None) -> Iterator[subprocess.Popen[bytes]]:
     """Starts a process in its own process group, and stops that group afterwards."""
     child = subprocess.Popen(
         command, cwd=ROOT, env=env, stdin=subprocess.DEVNULL, stdout=output, stderr=output, start_new_session=True
@@ -85,13 +84,13 @@ class Supervisor:
             if child.wait() != 0:
                 raise Failure(f"{name} failed with status {child.returncode}")
 
-    def start(self, name: str, command: Command, env: Mapping[str, str], probe: Callable[[], T | None]) -> T:
+    def start[T](self, name: str, command: Command, env: Mapping[str, str], probe: Callable[[], T | None]) -> T:
         """Starts a server, and returns the first true result of `probe`."""
         with self.log(name).open("a") as log:
             self.servers[name] = self.cleanup.enter_context(spawn(command, BASE_ENV | dict(env), log))
         return self.wait(f"{name} is not ready", probe)
 
-    def wait(self, problem: str, probe: Callable[[], T | None]) -> T:
+    def wait[T](self, problem: str, probe: Callable[[], T | None]) -> T:
         """Returns the first true result of `probe`, which may fail to connect until then."""
         deadline = time.monotonic() + START_TIMEOUT
         while time.monotonic() < deadline:

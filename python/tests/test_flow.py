@@ -1,4 +1,4 @@
-"""The flow that every Python has to pass: log in by AppRole, write, read, rotate one key, list
+"""The main flow: log in by AppRole, write, read, rotate one key, list
 versions, delete; blocking and with asyncio, on the dev server and on the real one."""
 
 import asyncio

@@ -1,7 +1,4 @@
-"""Clearing baokit's frames leaves the application's alone, and decorated functions still look like the originals.
-
-It needs only pytest, so that it can run on each version of Python. Before 3.13, clearing a frame closes its coroutine.
-"""
+"""Clearing baokit's frames leaves the application's alone, and decorated functions still look like the originals."""
 
 from __future__ import annotations
 
@@ -27,9 +24,6 @@ from baokit._pool_connector import Connector
 from baokit.asgi import SecretsApi
 from baokit.crudservice import RotationController, VaultService
 from baokit.testing import DevServer
-
-if sys.version_info < (3, 11):
-    from exceptiongroup import ExceptionGroup
 
 URI = "openbao+kv2://secret/app#token"
 
@@ -172,12 +166,6 @@ def test_login_clears_the_driver_but_not_the_exception_that_the_application_hand
                 Connector(kept, OSError).connect(lambda login: fake_driver.connect(**login), deadline=0)
     assert variables(caught.value.__cause__, "_open") == {}
     assert variables(caught.value.__context__, "handler") == {"order": 7}
-
-
-def test_frame_without_bytecode_is_cleared() -> None:
-    """Extension modules add such frames with `PyCode_NewEmpty`, whose code is empty before Python 3.11."""
-    empty = SimpleNamespace(f_code=SimpleNamespace(co_code=b""), f_lasti=-1, clear=mock.Mock())
-    assert _frames._clear(empty) and empty.clear.called
 
 
 def test_functions_keep_their_signature_and_kind() -> None:

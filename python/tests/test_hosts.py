@@ -348,14 +348,10 @@ def test_trio_calls_complete_and_can_be_cancelled(baokit_server: DevServer, role
 def test_import_in_second_interpreter_fails() -> None:
     """mod_wsgi runs each application in a subinterpreter. Only the first can import baokit, and the process exits cleanly."""
     program = """
-try:
-    import _interpreters
-    create = lambda: _interpreters.create("legacy")
-    run = lambda *it: print(_interpreters.exec(*it) or "")
-except ImportError:
-    import _xxsubinterpreters
-    create = lambda: _xxsubinterpreters.create(isolated=False)
-    run = _xxsubinterpreters.run_string
+import _interpreters, warnings
+warnings.filterwarnings("ignore", "remaining subinterpreters")
+create = lambda: _interpreters.create("legacy")
+run = lambda *it: print(_interpreters.exec(*it) or "")
 run(create(), '''
 import asyncio
 from baokit import AsyncClient, BaokitError, Client

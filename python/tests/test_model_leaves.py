@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from enum import Enum
 from typing import Any
@@ -24,7 +24,7 @@ class Tier(Enum):
 
 class Key(BaseModel):
     token: SecretStr = SecretStr("canary")
-    expires: datetime = datetime(2030, 1, 2, 3, 4, tzinfo=timezone.utc)
+    expires: datetime = datetime(2030, 1, 2, 3, 4, tzinfo=UTC)
     note: str | None = None
 
 

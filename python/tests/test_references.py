@@ -5,7 +5,6 @@ The cases for all resolvers also run in pydantic's source.
 
 from __future__ import annotations
 
-import builtins
 import copy
 import json
 import logging
@@ -121,7 +120,7 @@ DERIVED = [
     deque([TOKEN]),
     MappingProxyType({"key": TOKEN}),
     SimpleNamespace(key=TOKEN),
-    *([builtins.frozendict(key=TOKEN)] if sys.version_info >= (3, 15) else []),
+    frozendict(key=TOKEN),
 ]
 
 

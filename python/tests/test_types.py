@@ -176,6 +176,6 @@ def test_everything_public_has_a_docstring():
         it = getattr(baokit, name)
         if isinstance(it, type):
             assert it.__doc__, name
-            for member in vars(it).values():
-                if callable(member) and not getattr(member, "__name__", "_").startswith("_"):
-                    assert member.__doc__, f"{name}.{member.__name__}"
+            for key, member in vars(it).items():
+                if callable(member) and not key.startswith("_"):
+                    assert member.__doc__, f"{name}.{key}"

@@ -28,7 +28,7 @@ TAGS = [f"{system}_{target.split('-')[0]}" for target, system in part_release.WH
 TAGS += [OTHER_TAGS[target] for _, target, _ in OTHER_SYSTEMS]
 # The native packages that the release suites and the workflow build.
 BUILT = [
-    *(f"baokit-{VERSION}-cp310-abi3-{tag}.whl" for tag in TAGS),
+    *(f"baokit-{VERSION}-cp315-abi3-{tag}.whl" for tag in TAGS),
     *(f"baokit-{VERSION}-{target}.tar.gz" for target in (*part_release.BINARIES, *(it for _, it, _ in OTHER_SYSTEMS))),
     *part_release.SYSTEMS.values(),
     *(f"{system}/{library}" for system, _, library in OTHER_SYSTEMS),
@@ -64,7 +64,7 @@ class Runners(unittest.TestCase):
         self.assertIn({"platform": "musl-aarch64", "runner": "ubuntu-24.04-arm"}, json.loads(result.stdout))
 
     def test_package_without_a_runner_fails(self) -> None:
-        wheel, binary = f"baokit-{VERSION}-cp310-abi3-win_arm64.whl", f"baokit-{VERSION}-riscv64gc-unknown-linux-musl.tar.gz"
+        wheel, binary = f"baokit-{VERSION}-cp315-abi3-win_arm64.whl", f"baokit-{VERSION}-riscv64gc-unknown-linux-musl.tar.gz"
         for name in (wheel, binary, "linux-arm/libbaokit_uniffi.so"):
             result = platforms("matrix", [*BUILT, name])
             self.assertEqual((result.returncode, result.stdout), (1, ""))

@@ -1,6 +1,7 @@
 """Writes llms.txt, an index of the manual for language models, and the Markdown files that it links to."""
 
 import re
+import tomllib
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -12,9 +13,6 @@ SECTION_HEADING = re.compile(r"^```.*?^```$|^## ([^\n]+)", re.MULTILINE | re.DOT
 
 def write(site: Path, config: str, pages: dict[str, str]) -> None:
     """Lists the pages in the order of the navigation. `pages` maps each file's name to its Markdown."""
-    # tests/run also imports this module on Python 3.10, which has no tomllib.
-    import tomllib
-
     project = tomllib.loads(config)["project"]
     sections: dict[str, list[str]] = {}
     for section in project["nav"]:

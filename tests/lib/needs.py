@@ -40,20 +40,19 @@ def _mariadb() -> None:
 
 def _node() -> None:
     found = shutil.which("node") and re.match(r"v(\d+)", run(["node", "--version"], timeout=60, quiet=True)[1])
-    _require(found and int(found[1]) >= 20 and shutil.which("npm"), "install Node 20 or later with npm, then run the tests again")
+    _require(found and int(found[1]) >= 26 and shutil.which("npm"), "install Node 26 or later with npm, then run the tests again")
 
 
 _ELSEWHERE = "run it in a container or a virtual machine"
 INSTALL: dict[str, Callable[[], object]] = {
     "Linux": partial(_require, sys.platform == "linux", f"this suite needs Linux: {_ELSEWHERE}"),
     "x86-64": partial(_require, platform.machine() == "x86_64", f"this suite needs an x86-64 processor: {_ELSEWHERE}"),
-    "Python-3.11": partial(_require, sys.version_info >= (3, 11), "this suite needs Python 3.11: run it with a newer python3"),
     "Xcode": partial(_require, shutil.which("xcodebuild"), "xcodebuild is missing: this suite needs Xcode 16 or later"),
     "NDK": partial(_require, os.environ.get("ANDROID_NDK_HOME"), "ANDROID_NDK_HOME is not set: install Android's NDK"),
     "emulator": partial(_require, os.environ.get("ANDROID_HOME"), "set ANDROID_HOME to Android's SDK, and start an emulator"),
     "conda": downloads.conda_command,
     "Node": _node,
-    "Maven": jvm.install_maven,
+    "Maven": jvm.check_maven,
     "Go": partial(tools.go_module, tools.PORCUPINE),
     "OpenBao": partial(_openbao, "2.7.2", "2.6.2"),
     "OpenBao-2.6.1": partial(_openbao, "2.6.1"),

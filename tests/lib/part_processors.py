@@ -25,7 +25,7 @@ from emulation import ARM64, ARMV7, Processor
 from report import Part, says
 
 LIBRARY = "libbaokit_uniffi.so"
-PYTHON = "3.14.4"
+PYTHON = "3.15.1"
 MUSL_LOADER = Path("/lib/ld-musl-x86_64.so.1")
 PASSED = says("all tests passed")
 LIMIT = 900

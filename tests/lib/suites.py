@@ -131,8 +131,8 @@ MORE = {
     "lint-others": Suite(part_lint.others, "checks", "Maven Node Go", "*.js *.mjs *.ts *.kt *.java *.go tests/lint", BUSY),
     "build": Suite(part_rust.build, "rust", "", WORKSPACE, BUSY),
     "docs": Suite(part_rust.docs, "rust", "", "*", BUSY),
-    "openapi": Suite(part_api.openapi, "python", "Python-3.11", API + "tests/service/openapi", BUSY),
-    "logins": Suite(part_cli.logins, "python", "Python-3.11", CLI + "tests/logins", BUSY),
+    "openapi": Suite(part_api.openapi, "python", "", API + "tests/service/openapi", BUSY),
+    "logins": Suite(part_cli.logins, "python", "", CLI + "tests/logins", BUSY),
     "uniffi": Suite(part_uniffi.uniffi, "jvm", "OpenBao Maven", FFI + "examples/java examples/kotlin tests/telemetry docs", BUSY),
     "python": Suite(part_python.python, "python", "OpenBao", PYTHON + "examples/crudservice tests/telemetry docs", BUSY),
     "swift": Suite(part_swift.swift_package, "swift", "Linux OpenBao openssl", FFI + "*.swift", BUSY),
@@ -191,7 +191,7 @@ NIGHTLY = {
         part_kubernetes.kubernetes, "kubernetes", "Linux x86-64 OpenBao conda bubblewrap curl jq openssl",
         API + PYTHON + "docs/kubernetes.md examples/crudservice examples/deploy tests/deployment/kubernetes",
     ),
-    "vault-aws": Suite(part_vault.vault_aws, "servers", "Linux Python-3.11 conda", CLI + "tests/vault tests/logins"),
+    "vault-aws": Suite(part_vault.vault_aws, "servers", "Linux conda", CLI + "tests/vault tests/logins"),
     "vault-failover": Suite(part_vault.vault_failover, "servers", "Linux conda", PYTHON + "tests/vault"),
     "browser": Suite(
         part_vault.browser, "servers", "OpenBao Node conda chromium", CLI + "tests/logins/browser tests/service/identity"
@@ -206,14 +206,13 @@ NIGHTLY = {
     "facts": Suite(part_clusters.facts, "chaos", "Linux OpenBao OpenBao-2.6.1 HAProxy", PYTHON + "tests/facts tests/overload"),
     "overload": Suite(part_overload.overload, "overload", part_overload.NEEDS, API + PYTHON + "tests/overload tests/pools"),
     "leaks": Suite(part_leaks.leaks, "leaks", "Linux Maven Node", EVERY_LANGUAGE + "tests/leaks"),
-    "pythons": Suite(part_python.all_pythons, "python", "OpenBao", PYTHON),
     "runtimes": Suite(part_wasm.all_runtimes, "javascript", "OpenBao Node conda", JS),
     "edge-long": Suite(part_edge.edge_long, "edge", "Linux OpenBao HAProxy Node", EDGE + CLUSTER),
     "edge-examples": Suite(part_edge.edge_examples, "edge", "Node curl", EDGE + "docs/guide/rust-edge.md"),
     "install": Suite(part_install.install, "install", "Maven Node", EVERY_LANGUAGE + "docs/install"),
     "rehearsal": Suite(part_rehearsal.rehearsal, "rehearsal", REGISTRIES, EVERY_LANGUAGE + PUBLISHING),
-    "manual": Suite(part_site.manual, "site", "Python-3.11 Node chromium", "*.md docs python site"),
-    "site": Suite(part_site.site, "site", "Python-3.11 Maven Node", EVERY_LANGUAGE + "*.md site"),
+    "manual": Suite(part_site.manual, "site", "Node chromium", "*.md docs python site"),
+    "site": Suite(part_site.site, "site", "Maven Node", EVERY_LANGUAGE + "*.md site"),
     "pools-long": Suite(part_pools.pools_long, "pools", "OpenBao HAProxy PostgreSQL Maven Node", POOLS + EVERY_LANGUAGE),
     "mariadb": Suite(part_pools.mariadb, "pools", "Linux OpenBao MariaDB Maven", POOLS + PYTHON + FFI),
     "django-pool": Suite(part_django.django_pool, "pools", "OpenBao PostgreSQL", DJANGO),
@@ -265,7 +264,7 @@ SUITES = USUAL | MORE | NIGHTLY | RELEASE | ADVISORIES
 FILTERABLE = {
     "core", "rust", "flow", "cli", "chaos", "ha-cluster", "openbao", "identity", "postgres", "cli-tools", "service", "vault",
     "docs", "uniffi", "python", "swift", "wasm", "tenants", "edge", "released", "spring", "django", "rotation", "others",
-    "keycloak", "hydra", "opa", "vault-aws", "vault-failover", "browser", "rotation-histories", "pythons", "runtimes",
+    "keycloak", "hydra", "opa", "vault-aws", "vault-failover", "browser", "rotation-histories", "runtimes",
     "edge-long", "kotlin-1.9", "robolectric", "cli-large",
 }
 GROUPS = {

@@ -26,7 +26,7 @@ CRATES = {
 }
 WASMTIME = "48.0.8"
 OPA = "v1.23.2"
-KEYCLOAK = "26.4.0"
+KEYCLOAK = "26.8.4"
 # Neither apt-get nor rustup waits for another one.
 _ONE_AT_A_TIME = threading.Lock()
 
@@ -94,7 +94,7 @@ def cerbos():
 
 def opa():
     """The program of OPA, a PDP, which Go compiles."""
-    system_package("go", "golang-go")
+    _require_go()
     program = CACHE / f"opa-{OPA}" / "opa"
     if not program.exists():
         retry(["go", "install", f"github.com/open-policy-agent/opa@{OPA}"], {"GOBIN": str(program.parent)})
@@ -103,7 +103,7 @@ def opa():
 
 def hydra():
     """The program of Ory Hydra, an identity provider, which Go compiles."""
-    system_package("go", "golang-go")
+    _require_go()
     pinned = ROOT / "tests" / "service" / "identity" / "hydra" / "go.mod"
 
     def install(folder):
@@ -115,9 +115,14 @@ def hydra():
 
 
 def go_module(folder: Path) -> None:
-    """Installs Go, and downloads the dependencies that the module's go.sum pins."""
-    system_package("go", "golang-go")
+    """Downloads the dependencies that the module's go.sum pins."""
+    _require_go()
     retry(["go", "mod", "download"], cwd=folder)
+
+
+def _require_go() -> None:
+    if not shutil.which("go"):
+        raise CannotRun("install Go 1.27 or later, then run the tests again")
 
 
 def keycloak():

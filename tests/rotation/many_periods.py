@@ -127,12 +127,8 @@ def inject_faults(openbao: OpenBao, jobs: Jobs) -> Counter[str]:
 
 def rotation_times(openbao: OpenBao) -> list[float]:
     """Returns the server's time of each version after the first."""
-    times = []
-    for version in openbao.request("GET", "secret/metadata/app/db")["versions"].values():
-        # Python 3.10 can't parse nanoseconds.
-        seconds, _, fraction = version["created_time"].removesuffix("Z").partition(".")
-        times.append(datetime.fromisoformat(f"{seconds}+00:00").timestamp() + float(f"0.{fraction}"))
-    return sorted(times)[1:]
+    versions = openbao.request("GET", "secret/metadata/app/db")["versions"].values()
+    return sorted(datetime.fromisoformat(version["created_time"]).timestamp() for version in versions)[1:]
 
 
 def check(times: list[float], logins: list[bool], events: Counter[str]) -> None:

@@ -14,7 +14,7 @@ from collections.abc import Callable, Coroutine
 from contextlib import ExitStack
 from pathlib import Path
 from types import SimpleNamespace
-from typing import IO, Any, NamedTuple, TypeVar
+from typing import IO, Any, NamedTuple
 from urllib.parse import quote
 from uuid import uuid4
 
@@ -34,7 +34,6 @@ DENIED = "SECRET_AUTHZ_FAILED"
 LIMIT = 120
 OPEN = {"SECRETS_API_REQUIRE_AUTH": "false"}
 
-T = TypeVar("T")
 Env = dict[str, str]
 Pending = Coroutine[Any, Any, object]
 EntryPoint = Callable[["Call"], tuple[object, list[Json]]]
@@ -102,7 +101,7 @@ async def send(api: SecretsApi, request: Json) -> object:
         return (await http.request(**request)).json()
 
 
-def wait_for(find: Callable[[], T]) -> T:
+def wait_for[T](find: Callable[[], T]) -> T:
     deadline = time.monotonic() + LIMIT
     while not (found := find()):
         assert time.monotonic() < deadline

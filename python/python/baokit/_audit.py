@@ -20,7 +20,7 @@ def write(line: str, is_success: bool, uses_stderr: bool) -> None:
         return
 
     record = _LOGGER.makeRecord(_LOGGER.name, level, __file__, 0, line, (), None)
-    # From Python 3.12, a filter may return a replacement.
+    # A filter may return a replacement.
     filtered: object = _LOGGER.filter(record)
     if not filtered:
         return

@@ -22,8 +22,7 @@ from baokit.sys import AuditDevice, AutopilotConfiguration, AutopilotState, Encr
 from collections.abc import Awaitable, Coroutine, Iterable, Mapping
 from datetime import timedelta
 from os import PathLike
-from typing import Any, Final, IO, NoReturn, SupportsFloat, SupportsIndex, final
-from typing_extensions import disjoint_base
+from typing import Any, Final, IO, NoReturn, SupportsFloat, SupportsIndex, disjoint_base, final
 
 __all__ = ["__version__", "ApiResponse", "AppRole", "AsyncAppRole", "AsyncClient", "AsyncKept", "AsyncKeptChanges", "AsyncKv2", "AsyncRaft", "AsyncSys", "AsyncTransit", "AsyncWatch", "Client", "Kept", "KeptChanges", "Kv2", "Plaintext", "Raft", "Rotation", "Secret", "SecretValue", "Sys", "Transit", "Watch", "_Attempts", "_Checks", "_Enforcer", "_Exchange", "_Login", "_PoolCredential", "_SecretsApi", "_UsedTokens", "_classify", "_classify_setting", "_command", "_error_codes", "_is_client_certificate", "_is_own_setting", "_parse_pointer", "_parse_prefix", "_parse_ref", "_parse_uri", "_read_references", "_setting_names", "escape", "join_uri"]
 

@@ -1,7 +1,6 @@
 """Clears the variables of baokit's frames in a traceback, which error trackers and debug pages would show.
 
-`traceback.clear_frames` can't be used: it also clears the application's frames, and before Python 3.13 it closes each
-suspended coroutine among them.
+`traceback.clear_frames` can't be used: it also clears the application's frames.
 """
 
 from __future__ import annotations
@@ -10,21 +9,18 @@ import functools
 import sys
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from inspect import iscoroutinefunction
-from opcode import opmap
 from types import FrameType, FunctionType, MethodType
-from typing import Any, TypeVar, cast
-
-_Function = TypeVar("_Function", bound=Callable[..., Any])
+from typing import Any, cast
 
 
-def clears_frames(function: _Function) -> _Function:
+def clears_frames[Function: Callable[..., Any]](function: Function) -> Function:
     """Makes a plain or async function clear baokit's finished frames, including its own, when an exception leaves it.
 
     That covers all that it calls, such as generators and context managers. So only the places where other code calls
     baokit need it: public functions, hooks, the start of a task, and the functions that the native module calls.
     """
     if iscoroutinefunction(function):
-        return cast(_Function, _CoroutineFunction(function))
+        return cast(Function, _CoroutineFunction(function))
 
     @functools.wraps(function)
     def call(*args: object, **kwargs: object) -> object:
@@ -36,7 +32,7 @@ def clears_frames(function: _Function) -> _Function:
             _is_cleared_below = _clear_own_frames(error)
             raise
 
-    return cast(_Function, call)
+    return cast(Function, call)
 
 
 class _CoroutineFunction:
@@ -50,7 +46,7 @@ class _CoroutineFunction:
 
     def __init__(self, function: Callable[..., Coroutine[Any, Any, object]]) -> None:
         functools.update_wrapper(self, function)
-        # For the type checker. On Python 3.14, an annotation in the class's body would hide those of `function`.
+        # For the type checker. An annotation in the class's body would hide those of `function`.
         self.__wrapped__ = function
 
     @clears_frames
@@ -135,9 +131,7 @@ def _chain(error: BaseException, follows: Callable[[BaseException], bool] = lamb
 
 
 def _members(error: BaseException) -> tuple[BaseException, ...]:
-    # By name, because on Python 3.10 the class comes from the package `exceptiongroup`.
-    is_group = any(kind.__name__ == "BaseExceptionGroup" for kind in type(error).__mro__)
-    return getattr(error, "exceptions", ()) if is_group else ()
+    return error.exceptions if isinstance(error, BaseExceptionGroup) else ()
 
 
 def _frames(error: BaseException) -> Iterator[FrameType]:
@@ -149,26 +143,9 @@ def _frames(error: BaseException) -> Iterator[FrameType]:
 
 def _clear(frame: FrameType) -> bool:
     """Clears `frame` if it has finished, and returns whether it has."""
-    if sys.version_info < (3, 13) and _is_at_yield(frame):
-        return False
     try:
         frame.clear()
     except RuntimeError:
-        # It is running or, from Python 3.13, suspended.
+        # It is running or suspended.
         return False
     return True
-
-
-def _is_at_yield(frame: FrameType) -> bool:
-    """Returns `True` for a suspended generator or coroutine, such as a worker that has passed its exception to a future.
-
-    A frame doesn't expose its state, so this is also `True` for a generator that an exception has ended at a `yield`.
-    """
-    code, offset = frame.f_code.co_code, frame.f_lasti
-    # The frames that Cython creates for a traceback, as in psycopg's, have no bytecode.
-    if not 0 <= offset < len(code):
-        return False
-    if code[offset] == opmap["YIELD_VALUE"]:
-        return True
-    # Python 3.10 suspends an `await` one instruction before its YIELD_FROM, so that it runs again.
-    return offset + 2 < len(code) and code[offset + 2] == opmap.get("YIELD_FROM")

@@ -6,7 +6,7 @@ import os
 import warnings
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, NamedTuple
 
 import requests
 from requests.adapters import HTTPAdapter
@@ -16,9 +16,9 @@ from ._baokit import _is_client_certificate
 if TYPE_CHECKING:
     from . import Client, Settings
 
-FilePath: TypeAlias = "str | bytes | os.PathLike[str] | os.PathLike[bytes]"
-Verify: TypeAlias = "bool | FilePath | None"
-Cert: TypeAlias = "FilePath | Sequence[FilePath | None] | None"
+type FilePath = str | bytes | os.PathLike[str] | os.PathLike[bytes]
+type Verify = bool | FilePath | None
+type Cert = FilePath | Sequence[FilePath | None] | None
 
 # The options of urllib3's connection pools that have no effect on TLS.
 _POOL_OPTIONS = {"block", "blocksize", "headers", "maxsize", "retries", "socket_options", "source_address", "strict", "timeout"}

@@ -67,7 +67,7 @@ def _merge(dumped: object, as_json: object) -> object:
     if isinstance(dumped, list | tuple):
         if not isinstance(as_json, list) or len(as_json) != len(dumped):
             return dumped
-        return list(map(_merge, dumped, as_json))
+        return list(map(_merge, dumped, as_json, strict=True))
     # The JSON form of a set or deque would have asterisks in place of its secrets.
     if isinstance(dumped, Collection) and any(map(_is_secret, dumped)):
         return dumped

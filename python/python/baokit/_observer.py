@@ -7,13 +7,13 @@ from collections.abc import Callable, Mapping
 from contextvars import Context
 from functools import partial
 from inspect import iscoroutinefunction
-from typing import Any, Literal, NamedTuple, Protocol, TypeAlias
+from typing import Any, Literal, NamedTuple, Protocol
 
 from . import _greenlets
 
 __all__ = ["Observer", "Outcome", "Span"]
 
-_Method: TypeAlias = Callable[..., object]
+type _Method = Callable[..., object]
 _logger = logging.getLogger("baokit")
 
 
@@ -62,7 +62,7 @@ class EndObserver(Protocol):
         """Called once for each started span, also if it is cancelled. A span ends before its parent does."""
 
 
-Observer: TypeAlias = StartObserver | EndObserver
+type Observer = StartObserver | EndObserver
 """An object with `on_start`, `on_end` or both. If its `include_paths` is True, attributes name the secret."""
 
 

@@ -10,17 +10,16 @@ from collections.abc import Callable
 from contextlib import closing, suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, TypeAlias, TypeVar
+from typing import Any
 
 from . import AsyncKept, BaokitError, Kept
 from ._baokit import _Attempts, _Login
 from ._frames import clear_driver_frames, clears_frames
 
 # A DB-API connection.
-Connection: TypeAlias = Any
+type Connection = Any
 # Opens a connection with the given `user` and `password`.
-LogIn: TypeAlias = Callable[[dict[str, str]], Connection]
-_Handle = TypeVar("_Handle")
+type LogIn = Callable[[dict[str, str]], Connection]
 
 # The seconds that a login may wait for a credential: at least, and if the pool has no timeout.
 MIN_TIMEOUT, DEFAULT_TIMEOUT = 1.0, 30.0
@@ -48,7 +47,7 @@ class Requester:
         # Until when no credential is requested, and why.
         self._pause = (0.0, "")
 
-    def request(self, keep: Callable[[], _Handle]) -> _Handle:
+    def request[Handle](self, keep: Callable[[], Handle]) -> Handle:
         until, reason = self._pause
         if time.monotonic() < until:
             raise no_credential(self._error, reason)

@@ -6,7 +6,7 @@ import json
 import os
 from collections.abc import Callable, Iterable, MutableMapping
 from contextlib import nullcontext
-from typing import Any, TypeVar
+from typing import Any
 
 from . import BaokitError, Client, Secret
 from ._baokit import _read_references
@@ -15,15 +15,14 @@ from ._frames import clears_frames
 from ._reference_search import Search, Slot
 from ._temporary import temporary_client
 
-_Settings = TypeVar("_Settings", bound=MutableMapping[Any, Any])
 # `None` is a missing optional secret.
 _Result = Secret | BaokitError | None
 
 
 @clears_frames
-def resolve_references(
-    settings: _Settings, *, client: Client | Callable[[], Client] | None = None, literal: Iterable[str] = ()
-) -> _Settings:
+def resolve_references[Settings: MutableMapping[Any, Any]](
+    settings: Settings, *, client: Client | Callable[[], Client] | None = None, literal: Iterable[str] = ()
+) -> Settings:
     """Replaces each value such as `openbao+kv2://secret/app#key` with its secret, in place, and returns `settings`.
 
     It searches nested dicts, lists and tuples, and reads all references with one `read_many`. After `optional:`, a

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from datetime import timedelta
 from os import PathLike
-from typing import TYPE_CHECKING, Any, Protocol, TypeAlias, TypedDict
+from typing import TYPE_CHECKING, Any, Protocol, TypedDict
 
 if TYPE_CHECKING:
     from _typeshed import DataclassInstance
@@ -22,10 +22,10 @@ class Model(Protocol):
         """The model as a dict."""
 
 
-Json: TypeAlias = "str | int | float | bool | Mapping[str, Json] | Sequence[Json] | None"
+type Json = str | int | float | bool | Mapping[str, Json] | Sequence[Json] | None
 """What JSON can hold: str, int of 64 bits, float, bool, None, and mappings, lists and tuples of these."""
 
-Value: TypeAlias = "Json | SecretValue | Mapping[str, object] | DataclassInstance | Model"
+type Value = Json | SecretValue | Mapping[str, object] | DataclassInstance | Model
 """The values that can be written. A TypedDict is a Mapping of objects."""
 
 
@@ -162,7 +162,7 @@ class SecretsApiSettings(TypedDict, total=False):
     accept_legacy: bool | None
 
 
-TokenFunction: TypeAlias = "Callable[[], str | SecretValue | Awaitable[str | SecretValue]]"
+type TokenFunction = Callable[[], str | SecretValue | Awaitable[str | SecretValue]]
 
 
 class DpopSigner(Protocol):

@@ -4,20 +4,18 @@ from __future__ import annotations
 
 import sys
 from contextlib import nullcontext
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from ._coroutine import running_trio
 
 if TYPE_CHECKING:
     from collections.abc import Coroutine
 
-_Result = TypeVar("_Result")
 
-
-def shield(cleanup: Coroutine[Any, Any, _Result]) -> Coroutine[Any, Any, _Result]:
+def shield[Result](cleanup: Coroutine[Any, Any, Result]) -> Coroutine[Any, Any, Result]:
     """Wraps a coroutine that has its own time limit. asyncio's own cancellation still ends it."""
 
-    async def run() -> _Result:
+    async def run() -> Result:
         # The class is missing while another thread is importing anyio.
         scope = getattr(running_trio() or sys.modules.get("anyio"), "CancelScope", None)
         with scope(shield=True) if scope else nullcontext():

@@ -10,7 +10,7 @@ For hvac, pass `on_client=instrument` along with `adapter=baokit.hvac.Adapter`.
 from __future__ import annotations
 
 import weakref
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 try:
     from opentelemetry import metrics, trace
@@ -28,7 +28,6 @@ if TYPE_CHECKING:
 
 __all__ = ["instrument"]
 
-_Client = TypeVar("_Client", bound=Client | AsyncClient)
 
 _SCOPE = "baokit"
 
@@ -38,13 +37,13 @@ _clients: dict[weakref.ref[Client | AsyncClient], _Instruments] = {}
 
 
 @clears_frames
-def instrument(
-    client: _Client,
+def instrument[AnyClient: Client | AsyncClient](
+    client: AnyClient,
     *,
     tracer_provider: trace.TracerProvider | None = None,
     meter_provider: metrics.MeterProvider | None = None,
     include_paths: bool = False,
-) -> _Client:
+) -> AnyClient:
     """Becomes the observer of `client`, and returns the client. Its requests then carry a `traceparent` header.
 
     The providers default to the global ones, which may be set later. `include_paths` adds the span attributes `baokit.uri`,

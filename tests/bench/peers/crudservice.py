@@ -81,7 +81,7 @@ def _compare(load: Process, operation: str, applications: dict[str, Application]
             samples[title].append(_turn(load, operation, application))
     peer = next(iter(samples.values()))
     return {
-        title: {"cpu": round(1e6 * median(seconds), 1), "ratio": round(median(map(truediv, seconds, peer)), 3)}
+        title: {"cpu": round(1e6 * median(seconds), 1), "ratio": round(median(map(truediv, seconds, peer, strict=True)), 3)}
         for title, seconds in samples.items()
     }
 

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from pathlib import Path
 
-NODE = "nodejs=24.16.0"
+NODE = "nodejs=26.10.0"
 # The beginnings of the names of each JVM library's jars, with those of its dependencies.
 BAOKIT_JARS = ("baokit-", "jna-", "kotlinx-coroutines-", "kotlin-stdlib-", "annotations-")
 OKHTTP_JARS = ("okhttp-", "okio-", "gson-")

@@ -43,7 +43,7 @@ def cluster_cell(ours: list[float], theirs: list[float], stale: list[bool]) -> d
     """Returns a client's figures on the cluster, from its seconds per round and whether each read after a write was stale."""
     cell = {"time": 1e6 * median(theirs), "spread": _spread(theirs), "stale": mean(stale)}
     if theirs is not ours:
-        cell["ratio"] = median(map(truediv, ours, theirs))
+        cell["ratio"] = median(map(truediv, ours, theirs, strict=True))
     return {name: round(value, 3) for name, value in cell.items()}
 
 

@@ -62,7 +62,7 @@ class Node:
         self.call("sys/policies/acl/app", {"policy": 'path "secret/+/app" { capabilities = ["read"] }'})
         self.call("sys/auth/approle", {"type": "approle"})
 
-    def join(self, leader: "Node") -> None:
+    def join(self, leader: Node) -> None:
         self._key = leader._key
         self.call("sys/storage/raft/join", {"leader_api_addr": leader.url})
         self.unseal()

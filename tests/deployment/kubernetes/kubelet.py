@@ -8,7 +8,7 @@ import subprocess
 import threading
 import time
 from contextlib import suppress
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from urllib.request import ProxyHandler, build_opener
 
 import network
@@ -153,7 +153,7 @@ class _Pod:
 
     def _report(self, phase: str, *, is_ready: bool) -> None:
         if self._reported != (phase, is_ready):
-            now = datetime.now(timezone.utc).strftime("%Y-%m-%dT%H:%M:%SZ")
+            now = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
             ready = {"type": "Ready", "status": str(is_ready), "lastTransitionTime": now}
             patch = {"metadata": {"uid": self._pod["metadata"]["uid"]}, "status": {"phase": phase, "conditions": [ready]}}
             self._kubelet.api.request("PATCH", f"{self._path}/status", patch)

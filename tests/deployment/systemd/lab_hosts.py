@@ -7,9 +7,6 @@ import subprocess
 import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import TypeVar
-
-T = TypeVar("T")
 
 NAMES = ("operator", "app", "openbao", "openbao-1", "openbao-2", "openbao-3", "openbao-4")
 ADDRESSES = {name: f"10.22.0.{number}" for number, name in enumerate(NAMES, start=1)}
@@ -31,7 +28,7 @@ class BootError(Exception):
     """A host's systemd didn't start."""
 
 
-def wait_for(what: str, find: Callable[[], T], seconds: float = 120) -> T:
+def wait_for[T](what: str, find: Callable[[], T], seconds: float = 120) -> T:
     """Returns the first true result of `find`."""
     deadline = time.monotonic() + seconds
     while not (found := find()):

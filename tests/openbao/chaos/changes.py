@@ -92,7 +92,7 @@ class Worker:
         stdin.write(f"{line}\n".encode())
         try:
             response = (await asyncio.wait_for(stdout.readline(), TIMEOUT)).decode().split()
-        except asyncio.TimeoutError:
+        except TimeoutError:
             raise CheckFailed(f"{self.name}: no response to {line} within {TIMEOUT} s") from None
         if len(response) != 2:
             raise CheckFailed(f"{self.name}: {line} failed after {time.monotonic() - start:.1f} s; see the error above")

@@ -28,7 +28,7 @@ def run_blocking(client: str, operation: str, paths: list[str], repeats: int) ->
     """Runs the lanes one after the other, as a script without threads would."""
     call = connect(client, operation, len(paths))
     if operation == "many":
-        return sum(sum(map(checked, paths, call(paths))) for _ in range(repeats))
+        return sum(sum(map(checked, paths, call(paths), strict=True)) for _ in range(repeats))
     if operation == "write":
         return sum(call(path) for path in paths * repeats)
     if operation == "list":
