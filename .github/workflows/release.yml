@@ -38,7 +38,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
         with:
-          python-version: "3.13"
+          python-version: "3.15"
       - uses: ./.github/actions/rust
       - run: python release/stamp.py "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
       - run: python -m pip install --require-hashes -r python/requirements-build.txt
@@ -88,7 +88,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
         with:
-          python-version: "3.13"
+          python-version: "3.15"
       - uses: ./.github/actions/rust
       - if: vars.SKIP_XCFRAMEWORK != 'true'
         run: tests/run xcframework
@@ -119,6 +119,14 @@ jobs:
       - name: Free disk space for the release builds
         run: sudo rm -rf /usr/share/dotnet /usr/local/.ghcup /opt/hostedtoolcache/CodeQL
       - uses: ./.github/actions/rust
+      - uses: ./.github/actions/java
+      - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
+        with:
+          python-version: "3.15"
+      - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
+        with:
+          node-version: "26"
+          package-manager-cache: false
       - run: release/stamp.py "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
       # Without an NDK, `release` leaves out the AAR, unless `aar` is named too.
       - if: vars.SKIP_AAR != 'true'
@@ -157,7 +165,8 @@ jobs:
           path: target/packages
       - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
         with:
-          python-version: "3.13"
+          python-version: "3.15"
+      - uses: ./.github/actions/java
       - shell: bash
         run: python release/platforms.py quickstarts target/packages "$PLATFORM"
         env:
@@ -187,6 +196,10 @@ jobs:
       - name: Free disk space for the system image
         run: sudo rm -rf /usr/share/dotnet /usr/local/.ghcup /opt/hostedtoolcache/CodeQL
       - uses: ./.github/actions/rust
+      - uses: ./.github/actions/java
+      - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
+        with:
+          python-version: "3.15"
       # This looks for the file instead of SKIP_AAR, which could be set between two attempts and let an untested AAR pass.
       - name: Let the emulator use KVM
         if: hashFiles('target/packages/*.aar') != ''
@@ -271,7 +284,7 @@ jobs:
           path: target/packages
       - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
         with:
-          python-version: "3.13"
+          python-version: "3.15"
       - run: python -m pip install --require-hashes --only-binary uv -r release/requirements.txt
       - run: release/publish.py pypi target/packages https://upload.pypi.org/legacy/ https://pypi.org/simple/
 
@@ -293,7 +306,7 @@ jobs:
       - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
         with:
           # Trusted publishing needs npm 11.5.1 or later.
-          node-version: "24"
+          node-version: "26"
           package-manager-cache: false
       - run: release/publish.py npm target/packages https://registry.npmjs.org/
 

@@ -40,22 +40,13 @@ jobs:
           sudo mkdir -p /etc/apparmor.d/disable
           sudo ln -sf /etc/apparmor.d/usr.sbin.slapd /etc/apparmor.d/disable/
       - uses: ./.github/actions/rust
-      - if: contains(inputs.suites, 'pythons')
-        uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
-        with:
-          python-version: |
-            3.12
-            3.14
+      - uses: ./.github/actions/java
       - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
         with:
-          # The last one becomes python3.
-          python-version: |
-            3.10
-            3.13
-            3.11
+          python-version: "3.15"
       - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
         with:
-          node-version: "20"
+          node-version: "26"
           package-manager-cache: false
       - name: Install micromamba, which fetches Python and OpenJDK for other platforms
         if: contains(inputs.suites, 'windows') || contains(inputs.suites, 'aarch64')

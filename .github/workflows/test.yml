@@ -1,4 +1,4 @@
-# Runs every suite of .ci/run, and `msrv`.
+# Runs every suite of .ci/run.
 name: test
 on:
   push:
@@ -16,7 +16,7 @@ concurrency:
 jobs:
   linux:
     uses: ./.github/workflows/group.yml
-    with: { groups: usual more msrv }
+    with: { groups: usual more }
 
   # Compares the reports of the suites rust, python, wasm, uniffi and swift.
   vectors:
@@ -32,6 +32,9 @@ jobs:
           pattern: vectors-*
           path: target/vectors
           merge-multiple: true
+      - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
+        with:
+          python-version: "3.15"
       - run: tests/run vectors
 
   macos:

@@ -1,8 +1,8 @@
 # The FastAPI application in examples/crudservice. Build it from the repository root:
 #   docker build -f examples/deploy/crudservice.Dockerfile -t crudservice:0.11.0 .
-FROM docker.io/library/rust:1.95.0-slim-bookworm AS rust
+FROM docker.io/library/rust:1.100.1-slim-bookworm AS rust
 
-FROM docker.io/library/python:3.13.5-bookworm AS build
+FROM docker.io/library/python:3.15.1-bookworm AS build
 COPY --from=rust /usr/local/cargo /usr/local/cargo
 COPY --from=rust /usr/local/rustup /usr/local/rustup
 ENV CARGO_HOME=/usr/local/cargo RUSTUP_HOME=/usr/local/rustup PATH=/usr/local/cargo/bin:$PATH
@@ -11,7 +11,7 @@ COPY . .
 RUN MATURIN_PEP517_ARGS="--profile wheel" \
     pip install --no-cache-dir --prefix=/installed ./python fastapi==0.162.5 uvicorn==0.54.0
 
-FROM docker.io/library/python:3.13.5-slim-bookworm
+FROM docker.io/library/python:3.15.1-slim-bookworm
 COPY --from=build /installed /usr/local
 COPY examples/crudservice /app
 USER 65532:65532

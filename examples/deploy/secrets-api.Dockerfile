@@ -1,6 +1,6 @@
 # The Secrets API. Build it from the repository root:
 #   docker build -f examples/deploy/secrets-api.Dockerfile -t secrets-api:0.11.0 .
-FROM docker.io/library/rust:1.95.0-slim-bookworm AS build
+FROM docker.io/library/rust:1.100.1-slim-bookworm AS build
 WORKDIR /source
 COPY . .
 RUN cargo build --release --locked -p secrets-api

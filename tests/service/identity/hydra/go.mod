@@ -1,7 +1,7 @@
 // What Ory Hydra is compiled from. `go install` refuses it, since its own go.mod replaces modules; this is the replacement it needs.
 module hydra
 
-go 1.22
+go 1.27
 
 require github.com/ory/hydra/v2 v2.3.0
 
