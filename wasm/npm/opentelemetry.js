@@ -28,7 +28,10 @@ export function instrument(client, options) {
   if (tracerProvider && !tracerProvider.getTracer) wrong("tracerProvider", "a TracerProvider", undefined, tracerProvider);
   if (meterProvider && !meterProvider.getMeter) wrong("meterProvider", "a MeterProvider", undefined, meterProvider);
   const metrics = new ClientMetrics(client, meterProvider);
-  client.observe(new Adapter((tracerProvider ?? trace).getTracer("baokit", VERSION), metrics, includePaths));
+  // The API's ES module and its CommonJS copy each have a placeholder tracer, which ignores a provider that the other registers
+  // later. So the global tracer is looked up for each span.
+  const tracer = tracerProvider?.getTracer("baokit", VERSION);
+  client.observe(new Adapter(() => tracer ?? trace.getTracer("baokit", VERSION), metrics, includePaths));
   metrics.connect();
 }
 
@@ -40,7 +43,7 @@ class Adapter {
   #contexts = new Map();
   [AROUND_REQUEST] = withoutTracing;
 
-  /** @param {Tracer} tracer @param {ClientMetrics} metrics @param {boolean | undefined} includePaths */
+  /** @param {() => Tracer} tracer @param {ClientMetrics} metrics @param {boolean | undefined} includePaths */
   constructor(tracer, metrics, includePaths) {
     this.#tracer = tracer;
     this.#metrics = metrics;
@@ -52,7 +55,7 @@ class Adapter {
     // A background task inherits the async context of the call that started it.
     const outer = this.#contexts.get(parent) ?? (isBackground ? ROOT_CONTEXT : context.active());
     const isAttempt = kind === "attempt";
-    const started = this.#tracer.startSpan(name, { kind: isAttempt ? SpanKind.CLIENT : SpanKind.INTERNAL, attributes }, outer);
+    const started = this.#tracer().startSpan(name, { kind: isAttempt ? SpanKind.CLIENT : SpanKind.INTERNAL, attributes }, outer);
     this.#contexts.set(id, trace.setSpan(outer, started));
     return isAttempt ? traceparent(started) : undefined;
   }
