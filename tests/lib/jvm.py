@@ -96,6 +96,15 @@ def home(version: str) -> Path:
     return (jdk(version) / "java").resolve().parents[1]
 
 
+def default_home() -> Path:
+    """Returns the JAVA_HOME of the `java` on the PATH."""
+    _, properties = run(["java", "-XshowSettings:properties", "-version"], timeout=60, quiet=True)
+    found = re.search(r"java\.home = (.+)", properties)
+    if not found:
+        raise CannotRun("java doesn't report its java.home: install a JDK")
+    return Path(found[1].strip())
+
+
 def gradle(project: Path, **properties: object) -> list[str | Path]:
     """Returns the command line for a project, without tasks. It leaves no daemon, and doesn't use the user's ~/.gradle."""
     options = ["--no-daemon", "--console=plain", "-Dorg.gradle.jvmargs=-Xmx2g", "-Pkotlin.compiler.execution.strategy=in-process"]

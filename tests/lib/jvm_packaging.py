@@ -1,16 +1,14 @@
 """Packages java-app as a desktop application would: with R8, ProGuard and jlink, and without the optional dependencies."""
 
 import os
-import re
 import zipfile
 from pathlib import Path
 
 import downloads
 import jvm
-from children import CannotRun, run
 from report import Part
 
-R8 = "com.android.tools:r8:8.5.35:jar"
+R8 = "com.android.tools:r8:9.5.39:jar"
 ENTRY_POINT = "-keep class app.Main { public static void main(java.lang.String[]); }"
 
 
@@ -19,7 +17,7 @@ def r8(part: Part, project: Path, jars: list[Path]) -> list[str]:
     rules = project / "r8.pro"
     rules.write_text(ENTRY_POINT)
     output = project / "r8.jar"
-    command = [*jvm.java(downloads.maven(R8)), "com.android.tools.r8.R8", "--release", "--classfile", "--lib", jvm.home("17")]
+    command = [*jvm.java(downloads.maven(R8)), "com.android.tools.r8.R8", "--release", "--classfile", "--lib", jvm.default_home()]
     part.require("R8", [*command, "--pg-conf", rules, "--output", output, project / "target/classes/app/Main.class", *jars])
     return [*jvm.java(output), "app.Main"]
 
@@ -49,14 +47,6 @@ def jlink(part: Part, project: Path, jars: list[Path]) -> list[str]:
         is_jna = jar.name.startswith("jna-")
         modules.append(downloads.maven(f"net.java.dev.jna:jna-jpms:{jar.parent.name}:jar") if is_jna else jar)
     image = project / "image"
-    command = [_java_home() / "bin" / "jlink", "--module-path", os.pathsep.join(map(str, modules)), "--add-modules", "app"]
+    command = [jvm.default_home() / "bin" / "jlink", "--module-path", os.pathsep.join(map(str, modules)), "--add-modules", "app"]
     part.require("jlink", [*command, "--output", image])
     return [str(image / "bin" / "java"), "--add-exports", "com.sun.jna/com.sun.jna.internal=baokit", "--module", "app/app.Main"]
-
-
-def _java_home() -> Path:
-    _, properties = run(["java", "-XshowSettings:properties", "-version"], timeout=60, quiet=True)
-    found = re.search(r"java\.home = (.+)", properties)
-    if not found:
-        raise CannotRun("java doesn't report its java.home: install a JDK")
-    return Path(found[1].strip())

@@ -58,9 +58,10 @@ def oldest_kotlin(part: Part) -> None:
     jvm.install_jar()
     with tempfile.TemporaryDirectory() as folder:
         project = jvm.copy_project(BINDING / "kotlin-tests", folder)
-        # That compiler can't read the classes of a newer JDK.
-        java_home = str(jvm.home("17"))
-        _run_tests(part, project, "kotlin-1.9", "-Dkotlin.version=1.9.25", f"-Dtest={ON_KOTLIN_1_9}", "test", JAVA_HOME=java_home)
+        # That compiler needs an older JDK, which lacks the CAs that the system has added.
+        trust = f"-Djavax.net.ssl.trustStore={jvm.default_home() / 'lib' / 'security' / 'cacerts'}"
+        arguments = ["-Dkotlin.version=1.9.25", trust, f"-Dtest={ON_KOTLIN_1_9}", "test"]
+        _run_tests(part, project, "kotlin-1.9", *arguments, JAVA_HOME=str(jvm.home("17")))
 
 
 def jvms(part: Part) -> None:

@@ -26,7 +26,7 @@ CRATES = {
 }
 WASMTIME = "48.0.8"
 OPA = "v1.23.2"
-KEYCLOAK = "26.8.4"
+KEYCLOAK = "26.7.3"
 # Neither apt-get nor rustup waits for another one.
 _ONE_AT_A_TIME = threading.Lock()
 
