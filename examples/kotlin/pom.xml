@@ -18,6 +18,12 @@
 
   <dependencies>
     <dependency>
+      <!-- Otherwise Maven takes baokit's version, which is older than this compiler needs. -->
+      <groupId>org.jetbrains.kotlin</groupId>
+      <artifactId>kotlin-stdlib</artifactId>
+      <version>${kotlin.version}</version>
+    </dependency>
+    <dependency>
       <groupId>org.baokit</groupId>
       <artifactId>baokit</artifactId>
       <version>0.11.0</version>
