@@ -120,7 +120,7 @@ def _with_library(class_path: list[Path], library: Path, entry: str, folder: Pat
 def _java_on_musl(part: Part, folder: Path) -> Command:
     """Returns a `java` command whose loader and C library are musl's."""
     commands = jvm.jdk("25")
-    home = (commands / "java").resolve().parents[1]
+    home = jvm.home("25")
     # The JVM's libraries also depend on glibc's loader by name.
     names = folder / "ld-linux-x86-64.so.2"
     build = ["cc", "-shared", "-fPIC", "-nostdlib", "-fno-builtin", "-fno-stack-protector", f'-DJDK="{commands.parent}"']
