@@ -98,6 +98,8 @@ def _build(part: Part) -> None:
     }
     # One call of cargo builds all three, so that their dependencies compile once.
     build = ["bindings/uniffi/build", "kotlin", "--target", TARGET, "-p", "baokit-cli", "-p", "baokit-python"]
+    # The stable ABI of the Python in conda.txt, which is one version behind the released wheel's.
+    build += ["--features", "pyo3/abi3-py314"]
     part.require("bindings/uniffi/build kotlin --target", build, env=env, timeout=3600, expect=built.findings)
     shutil.rmtree(PACKAGES, ignore_errors=True)
     shutil.copytree(ROOT / "python" / "python" / "baokit", PACKAGES / "baokit", ignore=shutil.ignore_patterns("*.so"))

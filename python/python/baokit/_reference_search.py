@@ -15,7 +15,7 @@ from . import BaokitError
 from ._baokit import _classify, _classify_setting, _is_own_setting
 
 _LOG = logging.getLogger("baokit")
-# Python 3.15 adds `frozendict`, which isn't a subclass of `dict`.
+# `frozendict` isn't a subclass of `dict`. Python 3.14, which the suite `windows` uses, doesn't have it.
 _FROZEN_DICT: type = getattr(builtins, "frozendict", dict)
 _MAX_DEPTH, _MAX_VALUES = 64, 1_000_000
 # How much of a `bytes` value is searched.
