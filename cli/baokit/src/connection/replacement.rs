@@ -34,9 +34,9 @@ impl FileNames {
             return;
         }
         self.remove_inherited(environment, &[SECRETS_API.to_owned()]);
-        let has_replaced = self.remove_inherited(environment, &addresses);
+        self.remove_inherited(environment, &addresses);
         // An agent stands for whichever server is behind it.
-        if has_replaced && !assigned.iter().any(|name| name.ends_with("_AGENT_ADDR")) {
+        if !assigned.iter().any(|name| name.ends_with("_AGENT_ADDR")) {
             let nodes = assigned.iter().filter_map(|name| nodes_of(environment, provider, name));
             let nodes: Vec<_> = nodes.flatten().collect();
             self.remove_credentials(environment, inherited, provider, &nodes);
@@ -70,14 +70,11 @@ impl FileNames {
         }
     }
 
-    /// Removes those of `names` that the files don't have. Returns `true` if any was set.
-    fn remove_inherited(&self, environment: &mut Environment, names: &[String]) -> bool {
-        let mut was_set = false;
+    /// Removes those of `names` that the files don't have.
+    fn remove_inherited(&self, environment: &mut Environment, names: &[String]) {
         for name in names.iter().filter(|name| !self.names(name)) {
-            was_set |= environment.text(name).is_some();
             environment.remove(name);
         }
-        was_set
     }
 
     fn assigns(&self, name: &str) -> bool {

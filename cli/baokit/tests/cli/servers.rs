@@ -90,12 +90,22 @@ fn inherited_credential_stays_if_the_env_file_names_the_same_server() {
 #[test]
 fn env_file_gets_no_credential_of_the_inherited_server_whatever_its_prefix() {
     let (staging, production) = (server("staging"), server("production"));
-    production.file(".env", format!("VAULT_ADDR={}", staging.server.url()));
-    for name in ["OPENBAO_TOKEN", "BAO_TOKEN", "VAULT_TOKEN"] {
-        let mut command = production.command(&["run", "--env-file=.env", "--from=secret/app", "true"]);
-        command.env_remove("BAO_TOKEN").env(name, "root").finish().failure(2, &format!("{name} is for BAO_ADDR"));
+    for address in ["VAULT_ADDR", "BAO_ADDR"] {
+        production.file(".env", format!("{address}={}", staging.server.url()));
+        for name in ["OPENBAO_TOKEN", "BAO_TOKEN", "VAULT_TOKEN"] {
+            let mut command = production.command(&["run", "--env-file=.env", "--from=secret/app", "true"]);
+            command.env_remove("BAO_TOKEN").env(name, "root").finish().failure(2, &format!("{name} is for BAO_ADDR"));
+        }
     }
     assert!(staging.server.requests().is_empty());
+}
+
+#[test]
+fn env_file_gets_a_credential_that_is_inherited_without_an_address() {
+    let fixture = server("one");
+    fixture.file(".env", format!("BAO_ADDR={}", fixture.server.url()));
+    let mut command = fixture.command(&["run", "--env-file=.env", "--from=secret/app", "printenv", "NAME"]);
+    assert_eq!(command.env_remove("BAO_ADDR").finish().quiet(), "one\n");
 }
 
 #[test]
