@@ -40,7 +40,7 @@ impl<'a> Encoder<'a> {
     pub fn masks(&self, data: &Value) -> Zeroizing<String> {
         let mut out = Zeroizing::new(String::new());
         if self.format == Format::Github {
-            members(data).for_each(|(_, value)| github::mask(&mut out, &text(value)));
+            variable_members(data).for_each(|(_, value)| github::mask(&mut out, &text(value)));
         }
         out
     }
@@ -86,7 +86,7 @@ impl<'a> Encoder<'a> {
 
     fn variables(&mut self, out: &mut String, path: &str, uri: &str, data: &Value) -> Result<()> {
         self.warn_if_case_matters(path, data);
-        for (key, value) in members(data) {
+        for (key, value) in variable_members(data) {
             let origin = format!("{uri}#{}", printable(key));
             let name = self.names.assign(&format!("{}{}", self.prefix, qualified(path, key)), &origin)?;
             let is_reserved = match self.format {
@@ -98,9 +98,6 @@ impl<'a> Encoder<'a> {
                 let advice =
                     format!("add a --prefix, or --allow {name} if you trust everyone who can write the secret");
                 return Err(Error::usage(format!("{origin} would set {name}, which has a special meaning: {advice}")));
-            }
-            if value.is_null() {
-                log::warn!("{origin} is null, so {name} gets the text `null`: store a value, or remove the key");
             }
             let value = text(value);
             variables::check_value(&value, &origin)?;
@@ -127,7 +124,7 @@ impl<'a> Encoder<'a> {
     }
 
     fn warn_if_case_matters(&mut self, path: &str, data: &Value) {
-        let keys = members(data).map(|(key, _)| format!("{}{}", self.prefix, qualified(path, key)));
+        let keys = variable_members(data).map(|(key, _)| format!("{}{}", self.prefix, qualified(path, key)));
         if self.checks_case
             && let Some(name) = variables::case_sensitive_name(keys)
         {
@@ -151,6 +148,11 @@ pub fn text(value: &Value) -> Zeroizing<String> {
 /// Returns the keys and values of a secret.
 pub fn members(data: &Value) -> impl Iterator<Item = (&String, &Value)> {
     data.as_object().into_iter().flatten()
+}
+
+/// Returns the members that become variables. A null sets none: an application would use the text `null` as its password.
+fn variable_members(data: &Value) -> impl Iterator<Item = (&String, &Value)> {
+    members(data).filter(|(_, value)| !value.is_null())
 }
 
 /// Uses the simplest quoting that fits, because other dotenv parsers disagree about escapes.

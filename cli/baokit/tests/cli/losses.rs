@@ -124,16 +124,26 @@ fn dotenv_import_warns_of_a_variable_that_it_does_not_expand() {
 }
 
 #[test]
-fn export_of_variables_warns_of_null_and_of_a_name_whose_case_matters() {
+fn export_of_variables_omits_a_null() {
+    let fixture = Fixture::new();
+    fixture.put("app", json!({"password": null, "user": "marker"}));
+    for format in ["--format=dotenv", "--format=shell", "--format=docker"] {
+        let exported = fixture.run(&["export", "secret/app", format]).quiet();
+        assert!(exported.lines().count() == 1 && exported.contains("USER="), "{exported}");
+    }
+    assert!(fixture.run(&["export", "secret/app", "--format=json"]).quiet().contains("null"));
+}
+
+#[test]
+fn export_of_variables_warns_of_a_name_whose_case_matters() {
     let fixture = Fixture::new();
     fixture.put("tf", json!({"TF_VAR_db_password": "marker", "TF_VAR_db_user": "marker"}));
-    fixture.put("app", json!({"password": null}));
+    fixture.put("app", json!({"password": "marker"}));
     for format in ["--format=dotenv", "--format=shell", "--format=docker"] {
         let outcome = fixture.run(&["export", "secret/tf", format]);
         assert!(outcome.stderr.lines().count() == 1 && !outcome.stderr.contains("marker"), "{outcome:?}");
         assert!(outcome.warning("add --keep-case").contains("TF_VAR_DB_PASSWORD="));
         assert!(fixture.run(&["export", "secret/tf", format, "--keep-case"]).quiet().contains("TF_VAR_db_password="));
-        assert!(fixture.run(&["export", "secret/app", format]).warning("app#password is null").contains("null"));
     }
     fixture.run(&["export", "secret/app", "--format=dotenv", "--prefix=TF_VAR_"]).warning("TF_VAR_password");
     fixture.run(&["export", "secret/", "--format=yaml"]).quiet();
