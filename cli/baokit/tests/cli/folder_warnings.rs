@@ -166,7 +166,7 @@ fn changed_expiry_is_a_warning_also_for_an_equal_copy() {
 }
 
 #[test]
-fn stuck_rotation_is_a_warning_and_no_purge_is_recommended() {
+fn stuck_rotation_stops_a_move_until_it_is_repaired() {
     let real = Real::new();
     let rotate = "rotate secret/old/db#password --if-older-than 30d --apply true --test";
     real.put("old/db", value());
@@ -176,7 +176,12 @@ fn stuck_rotation_is_a_warning_and_no_purge_is_recommended() {
     real.put("old/db", json!({"password": "typo"}));
     run(&real, &format!("{rotate} false")).failure(1, "");
     assert!(run(&real, "rotations secret/old/").stdout.contains("stuck"));
-    let warning = "the rotation of openbao+kv2://secret/old/db is stuck";
-    run(&real, "move -r secret/old/ secret/new/ --dry-run").warning(warning);
-    assert!(!run(&real, "move -r secret/old/ secret/new/ --yes").failure(0, warning).contains("destroy"));
+    let refusal = "the rotation is stuck in 1 secret (openbao+kv2://secret/old/db)";
+    run(&real, "move -r secret/old/ secret/new/ --dry-run").failure(1, refusal);
+    run(&real, "move -r secret/old/ secret/new/ --yes").failure(1, refusal);
+    run(&real, "read secret/new/db").failure(3, "SECRET_NOT_FOUND");
+
+    real.put("old/db", json!({"password": "repaired"}));
+    run(&real, &format!("{rotate} true")).success();
+    assert!(!run(&real, "move -r secret/old/ secret/new/ --yes").failure(0, "moved 1 secret").contains("destroy"));
 }

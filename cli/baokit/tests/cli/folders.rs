@@ -27,7 +27,11 @@ fn copy_takes_newest_versions_with_their_settings_and_skips_deleted_ones() {
     run(&real, "delete secret/app/gone").success();
     let kept = json!({"owner": "payments", "baokit_rotated#password": "2020-01-01T00:00:00Z"});
     let mut custom = kept.clone();
-    custom["baokit_rotation"] = json!(r#"{"phase": "finished", "until": 99999999999}"#);
+    let record = json!({
+        "op": "one", "base": 1, "phase": "finished", "until": 99_999_999_999_u64, "by": "job", "of": 0, "applied": false,
+        "marks": [],
+    });
+    custom["baokit_rotation"] = json!(record.to_string());
     custom["baokit_tested#password"] = json!("{}");
     let settings =
         json!({"custom_metadata": custom, "max_versions": 3, "cas_required": true, "delete_version_after": "1h"});
