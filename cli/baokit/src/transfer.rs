@@ -14,7 +14,7 @@ mod location;
 mod misread;
 mod plan;
 
-pub use self::decode::parse_json;
+pub use self::decode::{parse_json, require_lossless_json};
 pub use self::destination::{Replacement, require_folder};
 pub use self::encode::{inline as inline_json, json_map, members, qualified, text};
 pub use self::import::seed;

@@ -13,7 +13,7 @@ use zeroize::Zeroizing;
 use super::{parse, prompt};
 use crate::error::{Error, Result};
 use crate::streams;
-use crate::transfer::{is_own_envelope, require_exact_integers, without_envelope, without_own_envelope};
+use crate::transfer::{is_own_envelope, require_lossless_json, without_envelope, without_own_envelope};
 
 #[derive(Debug, clap::Args)]
 pub struct Input {
@@ -87,7 +87,7 @@ impl Input {
                 };
                 error.about(uri.to_owned()).with_advice(advice)
             })?;
-            require_exact_integers(json)?;
+            require_lossless_json(json)?;
             return Ok(value);
         }
         let text = str::from_utf8(&bytes).map_err(|_| {

@@ -49,11 +49,19 @@ fn parse(text: &str, format: Format) -> Result<Input> {
 
 /// Parses JSON. Rejects a repeated key, and an integer that would be rounded.
 pub fn parse_json(text: &str) -> Result<SecretValue> {
-    // Both types accept any JSON, so serde_json has no reason to quote a value.
-    let document = serde_json::from_str::<UniqueKeys>(text).and_then(|_| serde_json::from_str(text));
-    let document = document.map_err(|error| Error::usage(format!("invalid JSON: {error}")))?;
-    misread::require_exact_integers(text)?;
-    Ok(document)
+    require_lossless_json(text)?;
+    serde_json::from_str(text).map_err(invalid_json)
+}
+
+/// Rejects JSON that parsing would change: a repeated key, or an integer that would be rounded.
+pub fn require_lossless_json(text: &str) -> Result<()> {
+    serde_json::from_str::<UniqueKeys>(text).map_err(invalid_json)?;
+    misread::require_exact_integers(text)
+}
+
+/// The error quotes no value, because `UniqueKeys` and `SecretValue` accept any JSON.
+fn invalid_json(error: serde_json::Error) -> Error {
+    Error::usage(format!("invalid JSON: {error}"))
 }
 
 fn parse_yaml(text: &str) -> Result<SecretValue> {

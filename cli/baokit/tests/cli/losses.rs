@@ -164,3 +164,14 @@ fn import_of_nested_folders_names_the_expected_shape() {
     let flat = json!({"sub/db": {"pw": "a"}, "mixed": {"user": "a", "tls": {"key": "b"}}, "empty": {}});
     assert!(!import(flat).failure(0, "wrote 3").contains("warning"));
 }
+
+#[test]
+fn json_with_a_repeated_key_is_refused() {
+    let fixture = Fixture::new();
+    fixture.put("app", json!({"a": "old"}));
+    for command in ["write", "patch", "rotate"] {
+        let outcome = fixture.command(&[command, "secret/app"]).feed(r#"{"a": "marker", "a": "other"}"#);
+        assert!(!outcome.failure(2, "the same key twice").contains("marker"));
+    }
+    assert_eq!(fixture.get("app"), json!({"a": "old"}));
+}
