@@ -11,6 +11,7 @@ use crate::call::{self, Call};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
 use crate::route::{LeaderAccess, Route};
+use crate::session::token::TokenOrigin;
 
 /// How long `check_login` keeps reporting a failed login that it can't retry itself. After this time the check
 /// succeeds, so that a real request can attempt the login.
@@ -113,13 +114,18 @@ impl<H: Host> Client<H> {
     /// Network errors, and [`RequestRejected`](crate::Code::RequestRejected) for a batch token. If the token must be
     /// loaded, also the errors of its file or function and of [`Client::lookup_self`], and
     /// [`NotSupported`](crate::Code::NotSupported) if a proxy replaces it. The client is closed anyway, and the token
-    /// stays valid until it expires.
+    /// stays valid until it expires. A later call then fails with [`ClientClosed`](crate::Code::ClientClosed), as does one
+    /// after [`Client::close`].
     pub async fn revoke_self(&self) -> Result<()> {
         self.revoke_and_close("revoke_self", RevocationReason::Requested).await
     }
 
     async fn revoke_and_close(&self, name: &'static str, kind: RevocationReason) -> Result<()> {
         let revocation = async {
+            if self.shared.with(|session| session.closed && session.tokens.unrevoked.is_some()) {
+                let error = Error::new(Code::ClientClosed).because("its token wasn't revoked, and may still be valid");
+                return Err(error.with_advice("revoke the token with a new client, or by its accessor"));
+            }
             let awaits_load = self.shared.with(|session| session.tokens.awaits_load());
             let result = if awaits_load && !self.settings.is_via_secrets_api() {
                 self.begin().load_and_revoke_token().await
@@ -141,6 +147,9 @@ impl<H: Host> Client<H> {
             self.close_kept_credentials();
         }
         self.close();
+        if result.is_ok() {
+            self.shared.with(|session| session.tokens.unrevoked = None);
+        }
         result
     }
 
@@ -164,9 +173,13 @@ impl<H: Host> Client<H> {
     ///
     /// # Errors
     /// Network errors, and [`NotSupported`](crate::Code::NotSupported) if a proxy replaces the token. The client is
-    /// closed anyway, and the token stays valid until it expires.
+    /// closed anyway, and the token stays valid until it expires. A later call then fails with
+    /// [`ClientClosed`](crate::Code::ClientClosed), as does one after [`Client::close`].
     pub async fn log_out(&self) -> Result<()> {
-        if self.shared.with(|session| session.tokens.logs_in()) {
+        let has_own_token = self
+            .shared
+            .with(|session| session.tokens.logs_in() || session.tokens.unrevoked == Some(TokenOrigin::OwnLogin));
+        if has_own_token {
             return self.revoke_and_close("log_out", RevocationReason::OwnLogin).await;
         }
         self.close();

@@ -236,6 +236,6 @@ fn log_out_does_not_load_token() {
     let (calls, credential) = function(&[Ok("first")]);
     let client = client(&world, credential);
     world.run(client.log_out()).unwrap();
-    world.run(client.revoke_self()).unwrap();
+    assert_eq!(world.run(client.revoke_self()).unwrap_err().code(), Code::ClientClosed);
     assert_eq!((calls.load(Ordering::Relaxed), world.seen().len()), (0, 0));
 }
