@@ -24,6 +24,7 @@ from baokit.crudservice import OpenBaoVaultStrategy, RotationController, VaultOp
 
 Service = VaultService | SecretsApi
 REFUSED = "INVALID_SETTING"
+UNSET = "<unset>"
 
 
 def read(service: Service, claims: Json | None = None, **options: object) -> object:
@@ -31,6 +32,15 @@ def read(service: Service, claims: Json | None = None, **options: object) -> obj
     if isinstance(service, SecretsApi):
         return outcome(send(service, call.request(None)))
     return outcome(service.get_credentials(call.uri, call.context))
+
+
+def change_environment(changes: Env) -> None:
+    """Sets the variables, and removes those whose value is `UNSET`."""
+    for name, value in changes.items():
+        if value == UNSET:
+            del os.environ[name]
+        else:
+            os.environ[name] = value
 
 
 def with_strategy(env: Env) -> VaultService:
@@ -107,6 +117,7 @@ def test_reused_mapping_and_list_are_copied(clients: dict[str, Env], mapping: ty
         ({"OPENBAO_NAMESPACE": ""}, {"OPENBAO_NAMESPACE": "globex"}, "globex"),
         ({}, {"SECRETS_POLICY": ADMINS}, DENIED),
         ({"SECRETS_POLICY": "[]"}, {"SECRETS_POLICY": ADMINS}, DENIED),
+        ({"SECRETS_POLICY": ADMINS}, {"SECRETS_POLICY": UNSET}, REFUSED),
         ({"SECRETS_POLICY": ADMINS}, {"SECRETS_POLICY": ""}, REFUSED),
         ({}, {"OPENBAO_NAMESPACE": "globex"}, REFUSED),
         ({}, {"TENANT_ID": "globex"}, REFUSED),
@@ -119,16 +130,16 @@ def test_worker_reads_the_environment_again(
     service = create()
     if is_used:
         read(service)
-    os.environ.update(after)
+    change_environment(after)
     assert in_fork(lambda: [read(service), read(service)]) == [expected] * 2
 
 
-@pytest.mark.parametrize("change", [{"SECRETS_POLICY": ""}, {"OPENBAO_NAMESPACE": "globex"}])
+@pytest.mark.parametrize("change", [{"SECRETS_POLICY": UNSET}, {"OPENBAO_NAMESPACE": "globex"}])
 def test_new_object_in_a_worker_keeps_the_parents_tenant_and_checks(clients: dict[str, Env], change: Env) -> None:
     os.environ.update(clients["acme"], SECRETS_POLICY=ADMINS)
     admin = {"sub": "ada", "scope": "admin"}
     assert read(VaultService(), admin) == "acme"
-    os.environ.update(change)
+    change_environment(change)
     assert in_fork(lambda: read(VaultService(), admin)) == REFUSED
     assert in_fork(lambda: set_shared_client(None) or read(VaultService(), admin)) == os.environ["OPENBAO_NAMESPACE"]
 
@@ -151,7 +162,7 @@ def test_worker_that_resets_the_client_may_drop_a_check_of_the_same_tenant(
     assert read(service) == DENIED
     # The parent's reset doesn't count for the worker.
     set_shared_client(None)
-    os.environ.update(after, SECRETS_POLICY="")
+    change_environment(after | {"SECRETS_POLICY": UNSET})
     assert in_fork(lambda: read(service)) == REFUSED
     assert in_fork(lambda: set_shared_client(None) or read(service)) == expected
 

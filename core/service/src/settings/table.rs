@@ -35,7 +35,7 @@ pub const SETTINGS: &[Setting] = &[
             "PDP_CLIENT_ID", "PDP_TOKEN_URL", "PDP_TOKEN_SCOPE", "PDP_TOKEN_AUDIENCE",
         ]),
     Setting::new(&["SECRETS_POLICY"], Enforced)
-        .doc("A YAML file of access rules, or the rules as JSON. Unlisted callers are denied")
+        .doc("A YAML file of access rules, or the rules as JSON. Unlisted callers are denied. An empty value is an error")
         .switch(str::is_empty, &["SECRETS_POLICY", "SECRETS_SCOPE_CLAIMS"]),
     Setting::new(&["ENVIRONMENT"], Enforced)
         .doc("The [kind of deployment](secrets-api.md#environments). `dev` and `test` enable aids for development. \
