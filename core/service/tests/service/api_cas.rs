@@ -67,6 +67,19 @@ fn unusable_cas_is_rejected() {
 }
 
 #[test]
+fn change_with_a_precondition_header_is_rejected() {
+    let service = Service::new(&[]);
+    service.put("app", json!({"token": "old"}));
+    for (name, value) in [("if-match", "\"7\""), ("if-none-match", "*")] {
+        let write = TestRequest::write(APP, json!({"token": "new"}));
+        for request in [write, TestRequest::delete(WRITE).query("uri", APP)] {
+            assert_eq!(service.alice(&request.header(name, value)).error(), (400, "INVALID_REQUEST"), "{name}");
+        }
+        assert_eq!(service.alice(&TestRequest::value(APP).header(name, value)).ok()["value"], json!({"token": "old"}));
+    }
+}
+
+#[test]
 fn other_providers_never_get_a_change_with_cas() {
     // A write that reached this provider would fail with another code.
     let provider = FakeProvider::with(Fault::Fails);
