@@ -2,6 +2,7 @@
 
 import { call, operate } from "./boundary.js";
 import { BaokitError } from "./error.js";
+import { isWorker } from "./exchange.js";
 import { fromFunction } from "./login.js";
 import { SETTING, SecretValue, address, object, wrong } from "./shapes.js";
 import { Tenants } from "./tenants.js";
@@ -44,7 +45,10 @@ export class SecretsApi {
     /** @type {Pending} */
     const pending = [];
     /** @type {(service: Service, peer: string | undefined, auditLog: AuditLog) => Promise<Response>} */
-    const handle = (service, peer, auditLog) => operate(() => this.#handle(request, service, peer, auditLog, pending));
+    const handle = (service, peer, auditLog) => {
+      const respond = () => this.#handle(request, service, peer, auditLog, pending);
+      return operate(isWorker && !context?.waitUntil ? () => awaitAudit(respond, service, auditLog, pending) : respond);
+    };
     const response = call(() => this.#tenants.use(request, given, handle));
     // Keep the request alive: Workers cancel it when the client disconnects, which could leave a write half done.
     // They also cancel it after the response, which would lose the events of an async audit function.
@@ -59,16 +63,11 @@ export class SecretsApi {
    */
   read(uri, request, given) {
     /** @type {(service: Service, peer: string | undefined, auditLog: AuditLog) => Promise<Value>} */
-    const read = async (service, peer, auditLog) => {
+    const read = (service, peer, auditLog) => {
       /** @type {Pending} */
       const pending = [];
-      const timeout = service.timeout();
-      try {
-        return await service.read(address(uri), request.method, new URL(request.url).pathname, [...request.headers], peer, pending);
-      } finally {
-        // There is no context for `waitUntil`, and Workers cancel an async audit function after the response.
-        await auditLog.wait(pending, timeout);
-      }
+      const work = () => service.read(address(uri), request.method, new URL(request.url).pathname, [...request.headers], peer, pending);
+      return awaitAudit(work, service, auditLog, pending);
     };
     return operate(() => this.#tenants.use(request, given, read));
   }
@@ -88,6 +87,19 @@ export class SecretsApi {
     } finally {
       upload.release();
     }
+  }
+}
+
+/**
+ * Runs `work`, and waits for its audit events. Without `waitUntil`, Workers cancel an async audit function after the response.
+ * @template T @param {() => Promise<T>} work @param {Service} service @param {AuditLog} auditLog @param {Pending} pending
+ */
+async function awaitAudit(work, service, auditLog, pending) {
+  const timeout = service.timeout();
+  try {
+    return await work();
+  } finally {
+    await auditLog.wait(pending, timeout);
   }
 }
 

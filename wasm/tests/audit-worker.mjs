@@ -17,11 +17,11 @@ const send = (url, init) => server.fetch(url, init);
 const api = new SecretsApi({ fetch: send, audit: store });
 
 export default {
-  fetch(request, { COLLECTOR, ...settings }, context) {
+  fetch(request, { COLLECTOR, OMITS_CONTEXT, ...settings }, context) {
     server ??= new DevServer();
     collector = COLLECTOR;
     const env = { ...server.env, ...settings };
-    if (!request.url.endsWith("/own")) return api.fetch(request, env, context);
+    if (!request.url.endsWith("/own")) return api.fetch(request, env, OMITS_CONTEXT ? undefined : context);
     return api.read("openbao+kv2://secret/missing", request, env).catch(({ httpStatus }) => new Response(null, { status: httpStatus }));
   },
 };

@@ -54,6 +54,11 @@ test("workerd stores the events of an async audit function, also of concurrent r
   assert.deepEqual(log.filter((line) => /different request|never|\b(hang|hung)/i.test(line)), []);
 });
 
+test("on workerd, fetch without a context stores its event before it responds", async (t) => {
+  const { collector, write } = await start(t, { OMITS_CONTEXT: "true" });
+  assert.deepEqual([await write(), collector.events.length], [200, 1]);
+});
+
 for (const route of ["requests", "/readyz"]) {
   test(`on workerd, AUDIT_REQUIRED follows an async audit function, and recovers through ${route}`, async (t) => {
     const { collector, status, failures, write } = await start(t, { AUDIT_REQUIRED: "true" });
