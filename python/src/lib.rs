@@ -71,7 +71,7 @@ mod _baokit {
     #[pymodule_export]
     use crate::pool::{PyAttempts, PyLogin, PyPoolCredential};
     #[pymodule_export]
-    use crate::references::{_classify, _classify_setting, _is_own_setting, _read_references};
+    use crate::references::{_classify, _classify_setting, _is_own_setting, _read_references, _reject_encoded};
     #[pymodule_export]
     use crate::rotation::Rotation;
     #[pymodule_export]

@@ -1,7 +1,7 @@
 //! Core's rules for references, for `resolve_references` and the pydantic source.
 
 use baokit::Secret;
-use baokit_core::reference::{Kind, classify, classify_setting, is_own_setting};
+use baokit_core::reference::{Kind, classify, classify_setting, is_own_setting, reject_encoded};
 use pyo3::prelude::*;
 use pyo3::types::PyString;
 
@@ -21,6 +21,12 @@ pub fn _classify(text: &Bound<'_, PyString>) -> (&'static str, Option<String>) {
 #[pyfunction]
 pub fn _classify_setting(text: &Bound<'_, PyString>, is_variable: bool) -> PyResult<(&'static str, Option<String>)> {
     classify_setting(&text.to_string_lossy(), is_variable).map(describe).map_err(|error| raise(text.py(), error))
+}
+
+/// Raises the error for a setting's bytes, given as text, if they must stop the start.
+#[pyfunction]
+pub fn _reject_encoded(text: &Bound<'_, PyString>) -> PyResult<()> {
+    reject_encoded(&text.to_string_lossy()).map_err(|error| raise(text.py(), error))
 }
 
 fn describe(kind: Kind<'_>) -> (&'static str, Option<String>) {

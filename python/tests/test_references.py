@@ -112,7 +112,7 @@ def test_broken_binding_fails_before_any_request(uri: str, baokit_server: DevSer
 
 DERIVED = [
     f"Bearer {TOKEN}",
-    TOKEN.encode(),
+    f"Bearer {TOKEN}".encode(),
     bytearray(b"\xff" + TOKEN.encode()),
     {TOKEN, f"{TOKEN}2"},
     frozenset([("user", TOKEN)]),
@@ -129,6 +129,14 @@ def test_derived_setting_warns_without_its_value(value: object, caplog: pytest.L
     assert resolve_references({"A": {"B": value}, "C": value}, literal=["C"])["A"]["B"] is value
     (message,) = caplog.messages
     assert message.startswith("A.B ") and "derive it afterwards" in message and "secret/app" not in message
+
+
+@pytest.mark.parametrize("value", [TOKEN.encode(), bytearray(TOKEN.encode())], ids=lambda value: type(value).__name__)
+def test_encoded_reference_is_refused(value: object) -> None:
+    with pytest.raises(BaokitError, match=r"A\.B.*converted to bytes") as caught:
+        resolve_references({"A": {"B": value}})
+    assert caught.value.code == "INVALID_URI"
+    assert resolve_references({"C": value}, literal=["C"])["C"] is value
 
 
 def test_other_values_do_not_warn(client: Client, caplog: pytest.LogCaptureFixture) -> None:

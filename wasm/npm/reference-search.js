@@ -4,7 +4,7 @@ import { BaokitError } from "./error.js";
 import { warn } from "./host.js";
 import { mistake } from "./shapes.js";
 import { TextDecoder } from "./text.js";
-import { classify, classifySetting, isOwnSetting } from "./wasm/baokit.js";
+import { classify, classifySetting, isOwnSetting, rejectEncoded } from "./wasm/baokit.js";
 
 const MAX_DEPTH = 64;
 const MAX_VALUES = 1_000_000;
@@ -37,12 +37,14 @@ export function isEnvironment(value) {
 }
 
 /**
- * @param {string} value @param {boolean} isVariable
+ * @param {unknown} value @param {boolean} isVariable
  * @returns {{ kind?: string, advice?: string, error?: BaokitError }}
  */
 function inspect(value, isVariable) {
   try {
-    return classifySetting(value, isVariable);
+    if (typeof value === "string") return classifySetting(value, isVariable);
+    if (isBytes(value)) rejectEncoded(decode(value));
+    return {};
   } catch (error) {
     if (error instanceof BaokitError) return { error };
     throw error;
@@ -73,7 +75,7 @@ export function search(settings, literal) {
     for (const [key, value] of entries) {
       const name = prefix + key;
       if (literal.has(name) || isOwnSetting(key) || (key === "CREDENTIAL" && container.ENGINE === "baokit.django")) continue;
-      const { kind, advice, error } = typeof value === "string" ? inspect(value, isEnvironment(container)) : {};
+      const { kind, advice, error } = inspect(value, isEnvironment(container));
       if (isContainer(value)) {
         visit(value, `${name}.`, depth + 1);
         if (!Array.isArray(value)) others.push([name, Object.keys(value)]);
@@ -119,8 +121,26 @@ function containsReference(root, searched) {
  */
 function parts(value) {
   if (isContainer(value)) return Object.values(Object.getOwnPropertyDescriptors(value)).map((property) => property.value);
-  const type = Object.prototype.toString.call(value).slice("[object ".length, -1);
+  const type = typeOf(value);
   if (["Set", "Map", "Headers", "URLSearchParams"].includes(type)) return value;
-  if (type === "Uint8Array" || type === "ArrayBuffer") return [new TextDecoder().decode(value.slice(0, MAX_BYTES))];
+  if (isBytes(value)) return [decode(value)];
   return type === "URL" ? [value.href] : [];
+}
+
+/**
+ * Returns the name of a built-in type, also from another realm.
+ * @param {unknown} value
+ */
+function typeOf(value) {
+  return Object.prototype.toString.call(value).slice("[object ".length, -1);
+}
+
+/** @param {unknown} value @returns {value is Uint8Array | ArrayBuffer} */
+function isBytes(value) {
+  return ["Uint8Array", "ArrayBuffer"].includes(typeOf(value));
+}
+
+/** @param {Uint8Array | ArrayBuffer} bytes */
+function decode(bytes) {
+  return new TextDecoder().decode(bytes.slice(0, MAX_BYTES));
 }

@@ -22,6 +22,12 @@ pub fn classify_setting(text: String, is_variable: bool) -> Result<JsValue, JsVa
     describe(reference::classify_setting(&Zeroizing::new(text), is_variable).map_err(js_error)?)
 }
 
+/// Throws the error for a setting's bytes, given as text, if they must stop the start.
+#[wasm_bindgen(js_name = rejectEncoded)]
+pub fn reject_encoded(text: String) -> Result<(), JsValue> {
+    reference::reject_encoded(&Zeroizing::new(text)).map_err(js_error)
+}
+
 fn describe(kind: Kind<'_>) -> Result<JsValue, JsValue> {
     let (kind, advice) = match kind {
         Kind::Reference(reference) if reference.is_optional => ("optional", None),

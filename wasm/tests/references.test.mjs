@@ -80,8 +80,8 @@ for (const { name, uri, optional, value, code, says } of JSON.parse(readFileSync
 
 const DERIVED = [
   `Bearer ${TOKEN}`,
-  Buffer.from(TOKEN),
-  new TextEncoder().encode(TOKEN).buffer,
+  Buffer.from(`Bearer ${TOKEN}`),
+  new TextEncoder().encode(`Bearer ${TOKEN}`).buffer,
   new Set([TOKEN, `${TOKEN}2`]),
   new Map([["login", { password: TOKEN }]]),
   Object.assign(new URL("amqp://user@mq/"), { password: TOKEN }),
@@ -96,6 +96,13 @@ for (const value of DERIVED) {
     assert.match(warn.mock.calls[0].arguments[0], /^baokit: a\.b [^/]+ derive it afterwards[^/]+$/);
   });
 }
+
+test("a reference that was converted to bytes is refused", async () => {
+  for (const value of [Buffer.from(TOKEN), new TextEncoder().encode(TOKEN).buffer]) {
+    await assert.rejects(resolveReferences({ a: { b: value } }), { code: "INVALID_URI", message: /a\.b.*converted to bytes/ });
+    assert.equal((await resolveReferences({ c: value }, { literal: ["c"] })).c, value);
+  }
+});
 
 test("cycles end, and other values don't warn", async (t) => {
   const warn = t.mock.method(console, "warn", () => {});

@@ -24,7 +24,7 @@ from datetime import timedelta
 from os import PathLike
 from typing import Any, Final, IO, NoReturn, SupportsFloat, SupportsIndex, disjoint_base, final
 
-__all__ = ["__version__", "ApiResponse", "AppRole", "AsyncAppRole", "AsyncClient", "AsyncKept", "AsyncKeptChanges", "AsyncKv2", "AsyncRaft", "AsyncSys", "AsyncTransit", "AsyncWatch", "Client", "Kept", "KeptChanges", "Kv2", "Plaintext", "Raft", "Rotation", "Secret", "SecretValue", "Sys", "Transit", "Watch", "_Attempts", "_Checks", "_Enforcer", "_Exchange", "_Login", "_PoolCredential", "_SecretsApi", "_UsedTokens", "_classify", "_classify_setting", "_command", "_error_codes", "_is_client_certificate", "_is_own_setting", "_parse_pointer", "_parse_prefix", "_parse_ref", "_parse_uri", "_read_references", "_setting_names", "escape", "join_uri"]
+__all__ = ["__version__", "ApiResponse", "AppRole", "AsyncAppRole", "AsyncClient", "AsyncKept", "AsyncKeptChanges", "AsyncKv2", "AsyncRaft", "AsyncSys", "AsyncTransit", "AsyncWatch", "Client", "Kept", "KeptChanges", "Kv2", "Plaintext", "Raft", "Rotation", "Secret", "SecretValue", "Sys", "Transit", "Watch", "_Attempts", "_Checks", "_Enforcer", "_Exchange", "_Login", "_PoolCredential", "_SecretsApi", "_UsedTokens", "_classify", "_classify_setting", "_command", "_error_codes", "_is_client_certificate", "_is_own_setting", "_parse_pointer", "_parse_prefix", "_parse_ref", "_parse_uri", "_read_references", "_reject_encoded", "_setting_names", "escape", "join_uri"]
 
 __version__: Final[str]
 
@@ -1811,6 +1811,11 @@ def _parse_uri(text: str, legacy: bool, mount: str | None, mounts: Iterable[str]
 def _read_references(client: Client, references: Iterable[str]) -> builtins.list[Secret | None | BaokitError]:
     """
     Returns one result for each reference. None is a missing optional secret.
+    """
+
+def _reject_encoded(text: str) -> None:
+    """
+    Raises the error for a setting's bytes, given as text, if they must stop the start.
     """
 
 def _setting_names() -> list[str]:

@@ -12,7 +12,7 @@ from typing import Any
 from urllib.parse import unquote
 
 from . import BaokitError
-from ._baokit import _classify, _classify_setting, _is_own_setting
+from ._baokit import _classify, _classify_setting, _is_own_setting, _reject_encoded
 
 _LOG = logging.getLogger("baokit")
 # `frozendict` isn't a subclass of `dict`. Python 3.14, which the suite `windows` uses, doesn't have it.
@@ -74,18 +74,23 @@ class Search:
                 self._visit(items, f"{name}.", depth + 1)
                 if len(self.slots) > start:
                     self.slots.insert(start, Slot(container, key, name, items))
-            elif issubclass(kind, str):
-                self._visit_string(container, key, name, value)
             else:
-                self._others.append((name, value))
+                self._visit_leaf(container, key, name, value)
 
-    def _visit_string(self, container: object, key: object, name: str, text: str) -> None:
+    def _visit_leaf(self, container: object, key: object, name: str, value: Any) -> None:  # noqa: ANN401 (narrowed by its type)
         try:
-            kind, advice = _classify_setting(text, self._is_environment)
+            if issubclass(type(value), str):
+                self._visit_string(container, key, name, value)
+                return
+            if issubclass(type(value), bytes | bytearray):
+                _reject_encoded(_decode(value))
+            self._others.append((name, value))
         except BaokitError as error:
             # Its traceback would keep this frame, and with it the settings.
             self.slots.append(Slot(container, key, name, error.with_traceback(None)))
-            return
+
+    def _visit_string(self, container: object, key: object, name: str, text: str) -> None:
+        kind, advice = _classify_setting(text, self._is_environment)
         if kind in ("reference", "lease"):
             self.slots.append(Slot(container, key, name, text))
         elif advice:
@@ -106,7 +111,7 @@ class Search:
             if issubclass(kind, str) and _classify(unquote(value))[0] not in ("text", "mistake"):
                 return True
             if issubclass(kind, bytes | bytearray):
-                pending.append(value[:_MAX_BYTES].decode(errors="replace"))
+                pending.append(_decode(value))
             elif issubclass(kind, list | tuple | set | frozenset | deque):
                 pending += value
             elif issubclass(kind, (dict, MappingProxyType, _FROZEN_DICT)):
@@ -114,6 +119,10 @@ class Search:
             elif kind is SimpleNamespace:
                 pending.append(vars(value))
         return False
+
+
+def _decode(value: bytes | bytearray) -> str:
+    return value[:_MAX_BYTES].decode(errors="replace")
 
 
 def _is_backend(database: dict[Any, Any]) -> bool:
