@@ -67,7 +67,9 @@ def mariadb(part: Part) -> None:
     """HikariCP and SQLAlchemy on MariaDB: across replacements, after a revocation, and in an outage"""
     hikari = shlex.join([*_java(part, "hikari"), "tests/pools/hikari/Driver.java"])
     sqlalchemy = shlex.join([*_python(), "tests/pools/sqlalchemy_sync.py"])
-    options = ["--pool", "HikariCP", "jdbc:mariadb", hikari, "--pool", "SQLAlchemy", "mysql+pymysql", sqlalchemy]
+    # The JDBC driver requires TLS by default, which the test's server doesn't have.
+    options = ["--pool", "HikariCP", "jdbc:mariadb://{database}?sslMode=disable", hikari]
+    options += ["--pool", "SQLAlchemy", "mysql+pymysql://{database}", sqlalchemy]
     scenario = [sys.executable, "-B", "tests/pools/harness/mariadb.py", *options]
     part.check("both pools work", scenario, expect=says("mariadb: ok"), env={"PROGRAMS": str(built.programs("baokit-openbao"))})
 

@@ -70,7 +70,10 @@ def succeed(driver: Driver, command: str) -> None:
 
 def warm_up(driver: Driver) -> None:
     """Waits for the first result. While all drivers start, a login may exceed the pool's timeout."""
-    wait_until(lambda: not driver.batch("query"), TIMEOUT, "no query succeeded")
+    deadline = time.monotonic() + TIMEOUT
+    while error := driver.batch("query"):
+        require(time.monotonic() < deadline, f"no query succeeded: {error}")
+        time.sleep(1)
 
 
 def lagging_replica(servers: Servers, driver: Driver) -> None:

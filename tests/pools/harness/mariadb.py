@@ -82,13 +82,13 @@ def check(openbao: OpenBao, driver: Driver) -> None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--pool", nargs=3, action="append", default=[], metavar=("NAME", "SCHEME", "COMMAND"))
-    for name, scheme, command in parser.parse_args().pool:
+    parser.add_argument("--pool", nargs=3, action="append", default=[], metavar=("NAME", "URL", "COMMAND"))
+    for name, url, command in parser.parse_args().pool:
         with start_mariadb() as port, start_server() as openbao, ExitStack() as stack:
             configure(openbao, port)
             env = os.environ | create_role(openbao, "app", TTL, TTL, HOUR)
             openbao.request("POST", "database/roles/app", **STATEMENTS)
-            env["POOL_URL"] = f"{scheme}://127.0.0.1:{port}/shop"
+            env["POOL_URL"] = url.format(database=f"127.0.0.1:{port}/shop")
             env["POOL_QUERY"] = "SELECT user() FROM items"
             driver = Driver(name, "app", shlex.split(command), env)
             stack.callback(driver.kill)
