@@ -18,12 +18,14 @@ export class ClosedClient {
   #settings;
   #stats;
   #isViaSecretsApi;
+  #isUnrevokedTokenOwn;
 
   /** @param {any} raw The module's client, just before it is freed. */
   constructor(raw) {
     this.#settings = raw.settings();
     this.#stats = raw.stats();
     this.#isViaSecretsApi = raw.isViaSecretsApi();
+    this.#isUnrevokedTokenOwn = raw.isUnrevokedTokenOwn();
   }
 
   settings() {
@@ -40,9 +42,9 @@ export class ClosedClient {
     const mounts = this.#settings.allowed_mounts.map(encodeMount);
     const options = { namespace: namespace ?? undefined, tenantId, acceptLegacy };
     if (this.#isViaSecretsApi) {
-      return RawClient.closed(provider, texts({ ...options, secretsApi: nodes[0] }), undefined, mounts, NO_TOKEN);
+      return RawClient.closed(provider, texts({ ...options, secretsApi: nodes[0] }), undefined, mounts, NO_TOKEN, this.#isUnrevokedTokenOwn);
     }
-    return RawClient.closed(provider, texts(options), nodes, mounts, NO_TOKEN);
+    return RawClient.closed(provider, texts(options), nodes, mounts, NO_TOKEN, this.#isUnrevokedTokenOwn);
   }
 
   /** Adds the calls that a stand-in has rejected to the counters. @param {any} standIn */

@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use baokit_core::TokenOrigin;
 use baokit_wasm_host::{
     DpopKey, FetchHost, Lookup, Promise, Supplier, js_error, keep_token_alive, settings, start, to_js, warn_of_setting,
 };
@@ -77,6 +78,7 @@ impl Client {
     }
 
     /// Creates a closed client, which serves later calls in place of one that was freed. Logs no warnings.
+    /// `is_unrevoked_token_own` comes from the method of that name.
     #[wasm_bindgen(skip_typescript)]
     pub fn closed(
         provider: Option<String>,
@@ -84,12 +86,21 @@ impl Client {
         urls: Option<Vec<String>>,
         mounts: Option<Vec<String>>,
         supplier: &Supplier,
+        is_unrevoked_token_own: Option<bool>,
     ) -> Result<Client, JsValue> {
         let settings = settings(provider, &options, urls, mounts, None, Some(supplier))?;
         let host = FetchHost::new(JsValue::UNDEFINED, supplier, &settings)?;
         let client = Client(Rc::new(Core::new(host, settings)));
-        client.close();
+        let origin = |is_own| if is_own { TokenOrigin::OwnLogin } else { TokenOrigin::Supplied };
+        client.0.close_with_unrevoked_token(is_unrevoked_token_own.map(origin));
+        client.0.host().disconnect();
         Ok(client)
+    }
+
+    /// Returns whether the token that this closed client didn't revoke came from its own login, if there is one.
+    #[wasm_bindgen(js_name = isUnrevokedTokenOwn, skip_typescript)]
+    pub fn is_unrevoked_token_own(&self) -> Option<bool> {
+        self.0.unrevoked_token().map(|origin| origin == TokenOrigin::OwnLogin)
     }
 
     /// Returns `true` once `close`, `logOut` or `revokeSelf` has closed the client.

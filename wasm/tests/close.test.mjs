@@ -160,3 +160,25 @@ test("revokeSelf as the first call revokes the token of a function", async () =>
   await connect({ token: async () => token }).revokeSelf();
   await assert.rejects(connect({ token }).lookupSelf(), { code: "AUTHENTICATION_FAILED" });
 });
+
+test("a closed client remembers whether its token was revoked", async () => {
+  const root = connect();
+  await root.request("POST", "sys/auth/approle", { type: "approle" });
+  await root.request("POST", "auth/approle/role/app", { token_policies: ["default"] });
+  const roleId = (await root.request("GET", "auth/approle/role/app/role-id")).expose().data.role_id;
+  const secretId = (await root.request("POST", "auth/approle/role/app/secret-id", {})).expose().data.secret_id;
+  const [revoked, closed] = [connect({ roleId, secretId }), connect({ roleId, secretId })];
+  await Promise.all([revoked.lookupSelf(), closed.lookupSelf()]);
+
+  await revoked.logOut();
+  await revoked.logOut();
+  await revoked.revokeSelf();
+
+  closed.close();
+  await assert.rejects(closed.logOut(), { ...CLOSED, message: /wasn't revoked/ });
+  await assert.rejects(closed.revokeSelf(), CLOSED);
+
+  root.close();
+  await root.logOut();
+  await assert.rejects(root.revokeSelf(), { ...CLOSED, message: /with a new client/ });
+});

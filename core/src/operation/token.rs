@@ -114,17 +114,17 @@ impl<H: Host> Client<H> {
     /// Network errors, and [`RequestRejected`](crate::Code::RequestRejected) for a batch token. If the token must be
     /// loaded, also the errors of its file or function and of [`Client::lookup_self`], and
     /// [`NotSupported`](crate::Code::NotSupported) if a proxy replaces it. The client is closed anyway, and the token
-    /// stays valid until it expires. A later call then fails with [`ClientClosed`](crate::Code::ClientClosed), as does one
-    /// after [`Client::close`].
+    /// stays valid until it expires.
+    ///
+    /// [`ClientClosed`](crate::Code::ClientClosed) if the client was already closed without revoking its token.
     pub async fn revoke_self(&self) -> Result<()> {
         self.revoke_and_close("revoke_self", RevocationReason::Requested).await
     }
 
     async fn revoke_and_close(&self, name: &'static str, kind: RevocationReason) -> Result<()> {
         let revocation = async {
-            if self.shared.with(|session| session.closed && session.tokens.unrevoked.is_some()) {
-                let error = Error::new(Code::ClientClosed).because("its token wasn't revoked, and may still be valid");
-                return Err(error.with_advice("revoke the token with a new client, or by its accessor"));
+            if let Some(origin) = self.shared.with(|session| session.tokens.unrevoked.filter(|_| session.closed)) {
+                return Err(unrevoked_error(origin));
             }
             let awaits_load = self.shared.with(|session| session.tokens.awaits_load());
             let result = if awaits_load && !self.settings.is_via_secrets_api() {
@@ -137,19 +137,22 @@ impl<H: Host> Client<H> {
             match result {
                 // Already revoked, perhaps by an earlier attempt whose response was lost.
                 Err(error) if error.code() == Code::AuthenticationFailed => Ok(()),
+                // A concurrent call has revoked the token, and closed the client under this one.
+                Err(_) if self.shared.with(|session| session.closed && session.tokens.unrevoked.is_none()) => Ok(()),
                 result => result,
             }
         };
         let result = self.span(name, "").run(revocation).await;
         if result.is_ok() {
+            self.shared.with(|session| {
+                session.close();
+                session.tokens.unrevoked = None;
+            });
             // Revoking the token has revoked its leases too. Close the kept credentials now, so that `close` doesn't
             // warn about unrevoked leases.
             self.close_kept_credentials();
         }
         self.close();
-        if result.is_ok() {
-            self.shared.with(|session| session.tokens.unrevoked = None);
-        }
         result
     }
 
@@ -173,8 +176,9 @@ impl<H: Host> Client<H> {
     ///
     /// # Errors
     /// Network errors, and [`NotSupported`](crate::Code::NotSupported) if a proxy replaces the token. The client is
-    /// closed anyway, and the token stays valid until it expires. A later call then fails with
-    /// [`ClientClosed`](crate::Code::ClientClosed), as does one after [`Client::close`].
+    /// closed anyway, and the token stays valid until it expires.
+    ///
+    /// [`ClientClosed`](crate::Code::ClientClosed) if the client was already closed without revoking such a token.
     pub async fn log_out(&self) -> Result<()> {
         let has_own_token = self
             .shared
@@ -184,6 +188,20 @@ impl<H: Host> Client<H> {
         }
         self.close();
         Ok(())
+    }
+
+    /// Returns the origin of the token that a closed client didn't revoke. JavaScript frees such a client, and passes
+    /// this to its replacement.
+    #[doc(hidden)]
+    pub fn unrevoked_token(&self) -> Option<TokenOrigin> {
+        self.shared.with(|session| session.tokens.unrevoked)
+    }
+
+    /// Closes the client, as the replacement of one whose [`Client::unrevoked_token`] was `unrevoked`.
+    #[doc(hidden)]
+    pub fn close_with_unrevoked_token(&self, unrevoked: Option<TokenOrigin>) {
+        self.close();
+        self.shared.with(|session| session.tokens.unrevoked = unrevoked);
     }
 
     /// Directs a call about the client's own token to the namespace that issued the token.
@@ -312,4 +330,13 @@ fn replaced_token_error() -> Error {
         .about("auth/token/revoke-self")
         .because("an Agent or proxy replaces the client's token with its own, which would be revoked instead")
         .with_advice("connect to OpenBao directly, or remove the client's credential and use the proxy's token")
+}
+
+/// Returns the error for a revocation on a closed client, whose token is wiped but may still be valid.
+fn unrevoked_error(origin: TokenOrigin) -> Error {
+    let advice = match origin {
+        TokenOrigin::OwnLogin => "let the token expire, or have an operator revoke it",
+        TokenOrigin::Supplied => "revoke the token with a new client",
+    };
+    Error::new(Code::ClientClosed).because("its token wasn't revoked, and may still be valid").with_advice(advice)
 }
