@@ -7,9 +7,9 @@ use std::ffi::OsString;
 use baokit::config::table::SETTINGS;
 use baokit::{Origin, Provider};
 
-use super::SECRETS_API;
 use super::bao_login::store::TOKEN_PATHS;
 use super::conflict::{names_nodes, nodes_of, prefixes};
+use super::{ACCESS_TOKEN, SECRETS_API};
 use crate::environment::{Environment, identity};
 
 /// The variables of the env files, by their [`identity`].
@@ -26,6 +26,9 @@ impl FileNames {
         let namespaces = variables(provider, &["NAMESPACE"]);
         if namespaces.iter().any(|name| self.assigns(name) && environment.text(name).is_some()) {
             self.remove_inherited(environment, &namespaces);
+        }
+        if inherited.text(SECRETS_API).is_some_and(|url| environment.text(SECRETS_API).is_some_and(|own| own != url)) {
+            self.remove_credential(environment, ACCESS_TOKEN, Some(SECRETS_API));
         }
         let addresses = variables(provider, &["URL", "ADDR", "AGENT_ADDR"]);
         let assigned: Vec<_> =
@@ -57,16 +60,26 @@ impl FileNames {
         for prefix in prefixes(provider) {
             // If its prefix has no address, a credential belongs to the server that the client would have used.
             let server = servers.iter().find(|name| name.starts_with(prefix)).or(servers.first());
-            let Some(server) = server.filter(|name| !names_nodes(inherited, provider, name, nodes)) else { continue };
-            for name in credentials(prefix).filter(|name| !self.names(name) && inherited.text(name).is_some()) {
-                environment.remove(&name);
-                if !has_own {
-                    log::warn!(
-                        "{name} is for {server}, and the env file names another server: to use it there, add a line \
-                         with its name to the file"
-                    );
-                }
+            let Some(server) = server.filter(|name| !is_same_cluster(inherited, provider, name, nodes)) else {
+                continue;
+            };
+            for name in credentials(prefix) {
+                self.remove_credential(environment, &name, (!has_own).then_some(server));
             }
+        }
+    }
+
+    /// Removes the credential `name`, unless the files have it. Warns that it is for `server`, if that is given.
+    fn remove_credential(&self, environment: &mut Environment, name: &str, server: Option<&str>) {
+        if self.names(name) || environment.text(name).is_none() {
+            return;
+        }
+        environment.remove(name);
+        if let Some(server) = server {
+            log::warn!(
+                "{name} is for {server}, and the env file names another server: to use it there, add a line with its \
+                 name to the file"
+            );
         }
     }
 
@@ -84,6 +97,13 @@ impl FileNames {
     fn names(&self, name: &str) -> bool {
         self.assigns(name) || self.kept.contains(&identity(name))
     }
+}
+
+/// Returns `true` if `variable` names some of `nodes`, or all of them and others.
+fn is_same_cluster(inherited: &Environment, provider: Provider, variable: &str, nodes: &[Origin]) -> bool {
+    let known = nodes_of(inherited, provider, variable).unwrap_or_default();
+    let is_known = |node: &Origin| known.iter().any(|it| it.is_same_server(node));
+    names_nodes(inherited, provider, variable, nodes) || (!nodes.is_empty() && nodes.iter().all(is_known))
 }
 
 /// Returns the variables with `suffixes` that a client reads, by the precedence of their prefixes.

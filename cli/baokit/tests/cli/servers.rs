@@ -101,6 +101,25 @@ fn env_file_gets_no_credential_of_the_inherited_server_whatever_its_prefix() {
 }
 
 #[test]
+fn inherited_credential_stays_if_the_env_file_selects_one_of_its_nodes() {
+    let fixture = server("one");
+    fixture.file(".env", format!("OPENBAO_URL={}", fixture.server.url()));
+    let mut command = fixture.command(&["run", "--env-file=.env", "--from=secret/app", "printenv", "NAME"]);
+    command.env_remove("BAO_ADDR").env("OPENBAO_URL", format!("http://127.0.0.1:1,{}", fixture.server.url()));
+    assert_eq!(command.finish().quiet(), "one\n");
+}
+
+#[test]
+fn env_file_gets_no_access_token_of_the_inherited_secrets_api() {
+    let (staging, production) = (server("staging"), server("production"));
+    production.file(".env", format!("BAOKIT_SECRETS_API={}", staging.server.url()));
+    let mut command = production.command(&["run", "--env-file=.env", "--from=secret/app", "true"]);
+    command.env("BAOKIT_SECRETS_API", production.server.url()).env("BAOKIT_ACCESS_TOKEN", "access");
+    command.finish().failure(2, "BAOKIT_ACCESS_TOKEN is for BAOKIT_SECRETS_API");
+    assert!(staging.server.requests().is_empty());
+}
+
+#[test]
 fn env_file_gets_a_credential_that_is_inherited_without_an_address() {
     let fixture = server("one");
     fixture.file(".env", format!("BAO_ADDR={}", fixture.server.url()));
