@@ -113,7 +113,7 @@ def test_broken_binding_fails_before_any_request(uri: str, baokit_server: DevSer
 DERIVED = [
     f"Bearer {TOKEN}",
     f"Bearer {TOKEN}".encode(),
-    bytearray(b"\xff" + TOKEN.encode()),
+    bytearray(b"\xff " + TOKEN.encode()),
     {TOKEN, f"{TOKEN}2"},
     frozenset([("user", TOKEN)]),
     namedtuple("Login", "password")({"key": TOKEN}),
@@ -131,7 +131,7 @@ def test_derived_setting_warns_without_its_value(value: object, caplog: pytest.L
     assert message.startswith("A.B ") and "derive it afterwards" in message and "secret/app" not in message
 
 
-@pytest.mark.parametrize("value", [TOKEN.encode(), bytearray(TOKEN.encode())], ids=lambda value: type(value).__name__)
+@pytest.mark.parametrize("value", [TOKEN.encode(), bytearray(TOKEN.encode()), f"amqp://app:{TOKEN}@mq/".encode()])
 def test_encoded_reference_is_refused(value: object) -> None:
     with pytest.raises(BaokitError, match=r"A\.B.*converted to bytes") as caught:
         resolve_references({"A": {"B": value}})

@@ -41,11 +41,11 @@ pub fn classify_setting(value: &str, is_variable: bool) -> Result<Kind<'_>> {
 /// Checks the text of a setting that holds bytes.
 ///
 /// # Errors
-/// [`Code::InvalidUri`] if it is a reference, as after `SECRET_KEY.encode()`. The application would use the URI as its key.
+/// [`Code::InvalidUri`] if it is a reference or a broken one, as after `SECRET_KEY.encode()`. The application would use the URI as its key.
 #[doc(hidden)]
 pub fn reject_encoded(text: &str) -> Result<()> {
-    if matches!(classify(text), Kind::Reference(_)) && is_evident(text) {
-        let error = Error::new(Code::InvalidUri).because("the value is a reference that was converted to bytes");
+    if is_evident(text) {
+        let error = Error::new(Code::InvalidUri).because("the value has a reference that was converted to bytes");
         return Err(
             error.with_advice("convert it after resolving, or if it is meant as a URI, list the key in literal")
         );
