@@ -70,7 +70,9 @@ fn unusable_cas_is_rejected() {
 fn change_with_a_precondition_header_is_rejected() {
     let service = Service::new(&[]);
     service.put("app", json!({"token": "old"}));
-    for (name, value) in [("if-match", "\"7\""), ("if-none-match", "*")] {
+    for (name, value) in
+        [("if-match", "\"7\""), ("if-none-match", "*"), ("if-unmodified-since", "Fri, 01 Jan 2027 00:00:00 GMT")]
+    {
         let write = TestRequest::write(APP, json!({"token": "new"}));
         for request in [write, TestRequest::delete(WRITE).query("uri", APP)] {
             assert_eq!(service.alice(&request.header(name, value)).error(), (400, "INVALID_REQUEST"), "{name}");
