@@ -73,7 +73,7 @@ impl Validation {
         }
         let builder = Enforcer::builder(client.clone(), without_rules).with_lookup(lookup);
         self.errors.extend(builder.and_then(native::EnforcerBuilder::assemble).err());
-        if rules_only.policy.is_some() {
+        if rules_only.policy.is_some() && !self.has_error("SECRETS_POLICY") {
             self.rule_warnings = Enforcer::builder(client, rules_only).assemble()?.rule_warnings();
         }
         Ok(())

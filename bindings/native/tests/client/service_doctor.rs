@@ -132,6 +132,12 @@ fn multiple_invalid_settings_are_all_reported() {
 }
 
 #[test]
+fn empty_policy_is_reported_once() {
+    let report = Folder::new("empty-policy").examine("SECRETS_POLICY=");
+    assert_eq!(problems(&report).len(), 1, "{report}");
+}
+
+#[test]
 fn unexpanded_variable_references_are_skipped() {
     let folder = Folder::new("elsewhere");
     for lines in [
