@@ -42,8 +42,9 @@ export interface ServiceOptions extends LoginFunctions {
   /**
    * Called with each audit event. By default, events are written to `console.log` as lines of JSON. The request waits
    * for this function to return. If it returns a promise, `fetch` passes that to its context's `waitUntil`, and `read`
-   * awaits it. An exception or a rejection counts in `audit_sink_failed_total`. With `AUDIT_REQUIRED`, requests then
-   * fail until a later call succeeds, and `/readyz` calls this function with the failed event again.
+   * awaits it, as does `fetch` on Workers without a context. An exception or a rejection counts in
+   * `audit_sink_failed_total`. With `AUDIT_REQUIRED`, requests then fail until a later call succeeds, and `/readyz` calls
+   * this function with the failed event again.
    */
   audit?: ((event: AuditEvent) => void) | undefined;
   /** Returns the OpenBao token, like the `token` option of a `Client`. */
