@@ -68,6 +68,8 @@ static_resources:
           auto_host_sni: true
           auto_sni_san_validation: true
           common_tls_context:
+            # Envoy's default is TLS 1.2, with which it rejects a node's P-384 certificate.
+            tls_params: { tls_maximum_protocol_version: TLSv1_3 }
             validation_context: { trusted_ca: { filename: /etc/envoy/openbao-ca.crt } } # change
       load_assignment: &nodes
         cluster_name: openbao

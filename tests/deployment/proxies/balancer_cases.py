@@ -25,6 +25,7 @@ BALANCERS: dict[str, Start] = {
     "Traefik": balancers.traefik,
     "Envoy": balancers.envoy,
 }
+SHIPPED = ("HAProxy", "Traefik", "Envoy")
 QUICK = Shape()
 SLOW_HANDSHAKES = Shape(setup=0.7)
 SLOW_RESPONSES = Shape(server=1.3)
@@ -62,6 +63,8 @@ def check(part: Part, programs: Programs) -> None:
         for title, shape in {"slow handshakes": SLOW_HANDSHAKES, "slow responses": SLOW_RESPONSES}.items():
             cases = {f"{name} survives {title}": partial(_slow_nodes, cluster, start, shape) for name, start in BALANCERS.items()}
             _run(part, cases)
+        with balancers.node_with_p384_key(cluster) as node:
+            _run(part, {f"{name} accepts a node's P-384 key": partial(_reaches, cluster, name, node) for name in SHIPPED})
         _check_existing_traefik(part, cluster, login)
         cases = {
             "the API is ready while OpenBao is slow, until it hangs": partial(_slow_then_hung, cluster, login),
@@ -196,7 +199,7 @@ def _restore(cluster: Cluster) -> None:
 
     losses = []
     # ha-cluster's HAProxy uses round robin.
-    for name in ("HAProxy", "Traefik", "Envoy"):
+    for name in SHIPPED:
         with BALANCERS[name](cluster, cluster.ports) as balancer:
             until(f"{name} serves", lambda: cluster.get(balancer.port, READ) == 200)
             # Until their first health checks, HAProxy and Traefik route to every node.
@@ -206,6 +209,11 @@ def _restore(cluster: Cluster) -> None:
             losses.append(f"{name}: {lost} of {CIPHERTEXTS} ciphertexts can't be decrypted")
     if losses:
         raise CannotRun("; ".join(losses))
+
+
+def _reaches(cluster: Cluster, name: str, node: int) -> None:
+    with BALANCERS[name](cluster, [node] * len(cluster.ports)) as balancer:
+        until(f"{name} serves", lambda: cluster.get(balancer.port, HEALTH) == 200)
 
 
 def _reload(cluster: Cluster) -> None:

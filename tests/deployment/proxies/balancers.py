@@ -7,10 +7,12 @@ import shutil
 import ssl
 import subprocess
 import tempfile
+import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import NamedTuple
 
@@ -139,6 +141,34 @@ def real_cluster(programs: Programs) -> Iterator[Cluster]:
             # The nodes outlive `up`, even a failed one.
             if (folder / "cluster.json").exists():
                 _ha_cluster(programs, folder, "down", "--delete-data")
+
+
+class _Healthy(BaseHTTPRequestHandler):
+    def do_GET(self) -> None:
+        self.send_response(200)
+        self.send_header("Content-Length", "0")
+        self.end_headers()
+
+    def log_message(self, *_: object) -> None:
+        pass
+
+
+@contextmanager
+def node_with_p384_key(cluster: Cluster) -> Iterator[int]:
+    """Yields the port of a stub that responds to every GET with 200. Its certificate is from the cluster's CA."""
+    certificate, key = cluster.folder.parent / "p384.crt", cluster.folder.parent / "p384.key"
+    create = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-384", "-noenc", "-subj", "/CN=node"]
+    names = ["-addext", "subjectAltName=DNS:localhost,IP:127.0.0.1", "-addext", "basicConstraints=CA:FALSE"]
+    output([*create, *names, "-CA", cluster.ca, "-CAkey", cluster.folder / "ca.key", "-out", certificate, "-keyout", key])
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(certificate, key)
+    with ThreadingHTTPServer(("127.0.0.1", 0), _Healthy) as stub:
+        stub.socket = context.wrap_socket(stub.socket, server_side=True)
+        threading.Thread(target=stub.serve_forever, daemon=True).start()
+        try:
+            yield stub.server_port
+        finally:
+            stub.shutdown()
 
 
 def until(what: str, condition: Callable[[], bool], limit: float = 60) -> None:
