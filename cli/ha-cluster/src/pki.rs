@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    KeyUsagePurpose, PublicKeyData, date_time_ymd,
+    KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, PublicKeyData, date_time_ymd,
 };
 use x509_parser::certificate::X509Certificate;
 use x509_parser::pem::parse_x509_pem;
@@ -197,7 +197,7 @@ impl Ca {
             params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
             params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
             set_dates(&mut params, days);
-            let key = KeyPair::generate()?;
+            let key = generate_key()?;
             let secret = Zeroizing::new(key.serialize_pem());
             Ok((CertifiedIssuer::self_signed(params, key)?.pem(), secret))
         };
@@ -226,7 +226,7 @@ impl Ca {
             params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
             params.use_authority_key_identifier_extension = true;
             set_dates(&mut params, NODE_DAYS);
-            let key = KeyPair::generate()?;
+            let key = generate_key()?;
             Ok((params.signed_by(&key, &self.issuer)?.pem(), Zeroizing::new(key.serialize_pem())))
         };
         let (pem, secret) = generate().map_err(|error| failed(&format!("the certificate of {id}"), &error))?;
@@ -235,6 +235,11 @@ impl Ca {
         files::replace(&node.key(), secret.as_bytes())?;
         files::replace(&node.certificate(), pem.as_bytes())
     }
+}
+
+/// Generates a P-256 key. rcgen's default, P-384, has slower handshakes, and Envoy's defaults reject it.
+fn generate_key() -> Result<KeyPair, rcgen::Error> {
+    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)
 }
 
 /// Lists the CAs in `ca.crt` by serial number and expiry date. The list goes into HAProxy's configuration, because
