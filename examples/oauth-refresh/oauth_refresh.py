@@ -7,10 +7,22 @@ from typing import Any
 
 from baokit import AsyncClient, BaokitError, Secret, SecretValue
 
-# Sends a refresh token to the provider's token endpoint, and returns its JSON. It needs a timeout of its own.
+# Sends a refresh token to the provider's token endpoint, and returns its JSON. It needs a timeout of its own,
+# such as 10 s.
 Exchange = Callable[[str], Awaitable[dict[str, Any]]]
 # The event loop keeps only weak references to its tasks.
 refreshes: set[asyncio.Task[object]] = set()
+
+
+def to_secret(issued: dict[str, Any], old_refresh_token: str | None = None) -> dict[str, Any]:
+    """Converts the provider's response. Write the first one, and that of each reconnection, with `client.write`."""
+    # A provider may omit the lifetime, or send 0. An error here would lose the new refresh token.
+    lifetime = float(issued.get("expires_in") or 0)
+    return {
+        "access_token": issued["access_token"],
+        "refresh_token": issued.get("refresh_token") or old_refresh_token,
+        "refresh_at": time.time() + 0.9 * (lifetime if lifetime > 0 else 300),
+    }
 
 
 def is_fresh(tokens: dict[str, Any]) -> bool:
@@ -26,13 +38,7 @@ class Refresh:
         # Another process may have refreshed them before this one got the lease.
         if is_fresh(tokens):
             return tokens
-        issued = await self.exchange(tokens["refresh_token"])
-        return {
-            "access_token": issued["access_token"],
-            "refresh_token": issued.get("refresh_token") or tokens["refresh_token"],
-            # A provider may omit the lifetime. An error here would lose the new refresh token.
-            "refresh_at": time.time() + 0.9 * float(issued.get("expires_in") or 300),
-        }
+        return to_secret(await self.exchange(tokens["refresh_token"]), tokens["refresh_token"])
 
     async def apply(self, _old: Secret | None, _new: SecretValue) -> None: ...
 
@@ -54,7 +60,7 @@ async def access_token(client: AsyncClient, uri: str, exchange: Exchange) -> str
         try:
             await asyncio.shield(refresh)
         except asyncio.CancelledError:
-            # The new token must be stored before the caller can end the event loop or close the client.
+            # The caller may end the event loop next, as a Celery task does.
             await asyncio.wait([refresh])
             raise
         except BaokitError as error:
@@ -62,3 +68,9 @@ async def access_token(client: AsyncClient, uri: str, exchange: Exchange) -> str
                 raise
             await asyncio.sleep(0.5)
     raise TimeoutError(f"{uri} has no fresh token; check `baokit rotations`")
+
+
+async def finish_refreshes() -> None:
+    """Waits until the new tokens are stored. Call it in a `finally`, before you close the client."""
+    if refreshes:
+        await asyncio.wait(refreshes)

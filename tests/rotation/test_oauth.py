@@ -9,7 +9,7 @@ from collections.abc import Callable, Coroutine, Iterator
 
 import pytest
 from oauth_provider import EXPIRED, Provider, exchange_at, serving
-from oauth_refresh import access_token
+from oauth_refresh import access_token, finish_refreshes, is_fresh, to_secret
 from openbao_server import OpenBao
 
 from baokit import AsyncClient, BaokitError, Client
@@ -67,7 +67,35 @@ def test_cancelled_caller_still_stores_the_new_token(provider: Provider, get_tok
     assert (provider.issued, provider.reuses) == (1, 0)
 
 
-@pytest.mark.parametrize("lifetime", [None, 30])
+@pytest.mark.parametrize("cancellations", [0, 2])
+def test_abandoned_refresh_finishes_before_the_client_closes(openbao: OpenBao, provider: Provider, cancellations: int) -> None:
+    uri = f"openbao+kv2://secret/oauth/{secrets.token_hex(8)}"
+    is_spent, is_abandoned = threading.Event(), threading.Event()
+    provider.after_spending = lambda: (is_spent.set(), is_abandoned.wait(60))
+
+    async def abandon_after_the_exchange(url: str) -> None:
+        async with AsyncClient.from_env() as client:
+            await client.write(uri, EXPIRED)
+            caller = asyncio.create_task(access_token(client, uri, exchange_at(url)))
+            assert await asyncio.to_thread(is_spent.wait, 60)
+            for _ in range(cancellations):
+                caller.cancel()
+                await asyncio.sleep(0)
+            asyncio.get_running_loop().call_later(0.2, is_abandoned.set)
+            await finish_refreshes()
+
+    with serving(provider) as url:
+        asyncio.run(abandon_after_the_exchange(url))
+    with Client.from_env() as client:
+        assert client.read(uri).expose()["refresh_token"] == "refresh-1"
+
+
+def test_first_response_becomes_a_fresh_secret() -> None:
+    tokens = to_secret({"access_token": "access", "refresh_token": "refresh", "expires_in": "0"})
+    assert is_fresh(tokens) and tokens["refresh_token"] == "refresh"
+
+
+@pytest.mark.parametrize("lifetime", [None, -1, 30])
 def test_missing_or_short_lifetime_needs_one_refresh(provider: Provider, get_token: GetToken, lifetime: int | None) -> None:
     provider.lifetime = lifetime
     assert [asyncio.run(get_token()) for _ in range(2)] == ["access-1"] * 2
