@@ -88,6 +88,7 @@ const LOCAL_METHODS: &[&str] = &[
     "describe_settings",
     "from_env",
     "is_closed",
+    "is_unrevoked_token_own",
     "is_via_secrets_api",
     "kv2",
     "new",
