@@ -155,10 +155,14 @@ impl Session {
     /// that produced the result.
     pub fn record_regular_read(&mut self, key: &str, observation: &Observation, revision: u64, by: &ReadId) {
         let revision_before = self.seen.revision();
+        let was_uncertain = self.is_uncertain(key);
         self.seen.record_observation(key, observation, revision);
         let is_newer = self.seen.revision() != revision_before;
         if is_newer {
             self.cache.invalidate_older(key, self.seen.get(key), by);
+            if !was_uncertain && self.is_uncertain(key) {
+                self.restart_watch(key);
+            }
         }
     }
 
@@ -192,16 +196,23 @@ impl Session {
             return None;
         }
         let is_own_deletion = self.seen.is_deletion_expected(key);
-        let was_uncertain = self.seen.get(key).is_some_and(LastSeen::is_uncertain);
+        let was_uncertain = self.is_uncertain(key);
         let replaced = self.seen.record_confirmed(key, observation, pin, revision);
-        let is_uncertain = self.seen.get(key).is_some_and(LastSeen::is_uncertain);
-        let may_be_recreated = replaced.is_some() || (is_uncertain && !was_uncertain);
-        // A watcher's last poll may describe the secret before it was recreated, so poll again.
-        if may_be_recreated {
-            self.finished.extend(self.watches.restart(key));
+        if replaced.is_some() || (!was_uncertain && self.is_uncertain(key)) {
+            self.restart_watch(key);
         }
         // The caller logs a warning if it gets a version back. Return `None` if this client deleted the secret.
         replaced.filter(|_| !is_own_deletion)
+    }
+
+    /// Returns `true` if the secret may have been recreated, and only a strong read can tell.
+    fn is_uncertain(&self, key: &str) -> bool {
+        self.seen.get(key).is_some_and(LastSeen::is_uncertain)
+    }
+
+    /// Makes the secret's watchers poll again, because their last poll may describe it before it was recreated.
+    fn restart_watch(&mut self, key: &str) {
+        self.finished.extend(self.watches.restart(key));
     }
 
     /// Invalidates the cache after this client has changed a secret, or tried to.

@@ -407,6 +407,26 @@ fn watch_reports_secret_recreated_with_same_version() {
 }
 
 #[test]
+fn poll_is_discarded_if_a_slow_read_finds_the_secret_recreated() {
+    let mut polls = 0;
+    let (world, client) = World::slow(move |seen: &Seen| match seen.target.as_str() {
+        _ if seen.is_wrapped() => (Duration::ZERO, json(200, wrap_info("w"))),
+        METADATA | "/v1/sys/wrapping/unwrap" => {
+            polls += 1;
+            (Duration::ZERO, if polls == 1 { newest(5, EPOCH) } else { newest(1, LATER) })
+        }
+        _ => (SECOND, holding(1, "x", LATER)),
+    })
+    .and_client(1);
+    let slow_read = async {
+        assert_eq!(client.read(URI).await.unwrap().version(), 1);
+        Vec::new()
+    };
+    run_both(&world, slow_read, follow(&world, &client, 1));
+    assert_eq!(first_event(&world, &client).unwrap(), (1, LATER.to_owned()));
+}
+
+#[test]
 fn version_from_previous_cluster_is_not_reported() {
     let mut cluster = "a";
     let (world, client) = World::new(move |seen| match (seen.target.as_str(), cluster) {
