@@ -31,7 +31,8 @@ def find(reference: str) -> Image:
     if name == "crudservice":
         packages = os.environ["CRUDSERVICE_PACKAGES"]
         mounts = [*_bind(ROOT / "examples" / "crudservice", "/app"), "--symlink", Path(sys.executable).resolve(), "/image/python"]
-        for folder in [sys.base_prefix, *packages.split(":")]:
+        # The link to Python is resolved, so its installation must be too.
+        for folder in [os.path.realpath(sys.base_prefix), *packages.split(":")]:
             mounts += _bind(Path(folder), folder)
         return _of_dockerfile(name, mounts, {"PYTHONPATH": packages})
     raise LookupError(f"the tests have no image {reference}: add it to images.py")
