@@ -41,7 +41,8 @@ pub fn classify_setting(value: &str, is_variable: bool) -> Result<Kind<'_>> {
 /// Checks the text of a setting that holds bytes.
 ///
 /// # Errors
-/// [`Code::InvalidUri`] if it is a reference or a broken one, as after `SECRET_KEY.encode()`. The application would use the URI as its key.
+/// [`Code::InvalidUri`] if it is a reference or a broken one, as after `SECRET_KEY.encode()`. The application would
+/// use the URI as its key.
 #[doc(hidden)]
 pub fn reject_encoded(text: &str) -> Result<()> {
     if is_evident(text) {
