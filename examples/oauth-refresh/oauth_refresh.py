@@ -72,5 +72,6 @@ async def access_token(client: AsyncClient, uri: str, exchange: Exchange) -> str
 
 async def finish_refreshes() -> None:
     """Waits until the new tokens are stored. Call it in a `finally`, before you close the client."""
-    if refreshes:
-        await asyncio.wait(refreshes)
+    # The other tasks belong to other threads' event loops.
+    if own := refreshes & asyncio.all_tasks():
+        await asyncio.wait(own)

@@ -90,6 +90,20 @@ def test_abandoned_refresh_finishes_before_the_client_closes(openbao: OpenBao, p
         assert client.read(uri).expose()["refresh_token"] == "refresh-1"
 
 
+def test_refresh_of_another_thread_is_not_awaited(provider: Provider, get_token: GetToken) -> None:
+    is_spent, has_finished = threading.Event(), threading.Event()
+    provider.after_spending = lambda: (is_spent.set(), has_finished.wait(60))
+    other = threading.Thread(target=lambda: asyncio.run(get_token()))
+    other.start()
+    try:
+        assert is_spent.wait(60)
+        asyncio.run(asyncio.wait_for(finish_refreshes(), 5))
+    finally:
+        has_finished.set()
+        other.join(60)
+    assert (provider.issued, provider.reuses) == (1, 0)
+
+
 def test_first_response_becomes_a_fresh_secret() -> None:
     tokens = to_secret({"access_token": "access", "refresh_token": "refresh", "expires_in": "0"})
     assert is_fresh(tokens) and tokens["refresh_token"] == "refresh"
