@@ -49,7 +49,9 @@ def rust(part: Part, folder: Path) -> None:
     env = {"RUSTC_BOOTSTRAP": "1", "CARGO_TARGET_DIR": str(target)}
     env["RUSTDOCFLAGS"] = "-D warnings -Zunstable-options --enable-index-page --cfg docsrs"
     packages = [word for name in CRATES for word in ("-p", name)]
-    scope = ["--locked", "--lib", *packages, "--features", "baokit/aws,baokit/axum,baokit/doctor,baokit/opentelemetry"]
+    # Our futures' pages quote the docs of futures-util, whose links to `std` resolve only with that feature.
+    features = "baokit/aws,baokit/axum,baokit/doctor,baokit/opentelemetry,futures-util/std"
+    scope = ["--locked", "--lib", *packages, "--features", features]
     # rustdoc links to another of our crates only if its folder exists, and Cargo removes that while it documents the crate.
     # So create the folders, and document one crate at a time.
     shutil.rmtree(target / "doc", ignore_errors=True)
@@ -105,8 +107,11 @@ def kotlin(part: Part, folder: Path) -> None:
     jvm.install_jar()
     goals = ["generate-sources", "org.jetbrains.dokka:dokka-maven-plugin:dokka@site", f"-Dbaokit.reference={folder}"]
     print("running Dokka, which takes about two minutes", flush=True)
-    command = [*jvm.MAVEN, "--file", jvm.BINDING / "kotlin", *goals]
-    status, text = run(command, timeout=LIMIT, quiet=True)
+    # Any warning fails the check. Maven would warn if a mirror lacks the optional list of its groups' prefixes, and the JVM
+    # because Dokka uses `sun.misc.Unsafe`.
+    command = [*jvm.MAVEN, "-Daether.remoteRepositoryFilter.prefixes=false", "--file", jvm.BINDING / "kotlin", *goals]
+    env = {"JDK_JAVA_OPTIONS": "--sun-misc-unsafe-memory-access=allow"}
+    status, text = run(command, timeout=LIMIT, env=env, quiet=True)
     part.verdict("Dokka", warnings(DOKKA_UNDESCRIBED.sub("", text)) or (status != 0 and f"it failed: {text[-2000:]}"))
     # Dokka names an item's top-level declaration, but not its file.
     sources = [ROOT / name for name in EXEMPT if name.startswith("bindings/uniffi/kotlin/")]
