@@ -3,7 +3,6 @@
 import os
 
 import built
-import downloads
 import tools
 from children import ROOT
 from part_rust import WORKLOADS
@@ -19,7 +18,7 @@ OTHER_FILES = r"/(core/(service|testing|tests)|tests|bindings)/"
 def coverage(part: Part) -> None:
     """the lines of core that its own tests and the simulator run; writes a report to target/coverage"""
     tools.rustup_component("llvm-tools", ["sh", "-c", 'ls "$(rustc --print target-libdir)/../bin/llvm-cov"'])
-    env = {"PATH": f"{downloads.conda('cargo-llvm-cov=0.8.5')}{os.pathsep}{os.environ['PATH']}"}
+    env = {"PATH": f"{tools.crate('cargo-llvm-cov').parent}{os.pathsep}{os.environ['PATH']}"}
     tool = ["cargo", "llvm-cov"]
     packages = ["-p", "baokit-core", "-p", "simulation", "--locked"]
     part.require("remove earlier measurements", [*tool, "clean", "--workspace"], env=env)

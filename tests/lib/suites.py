@@ -173,7 +173,7 @@ NIGHTLY = {
     "ring": Suite(part_rust.ring, "compile", "", PYTHON + FFI),
     "broken-rules": Suite(part_rust.broken_rules, "compile", "", CORE + "tests/simulation"),
     "fuzz": Suite(part_rust.fuzz, "compile", "", CORE + "tests/fuzz tests/inputs"),
-    "coverage": Suite(part_coverage.coverage, "coverage", "conda", CORE + "tests/simulation"),
+    "coverage": Suite(part_coverage.coverage, "coverage", "", CORE + "tests/simulation"),
     "keycloak": Suite(part_api.keycloak, "servers", "OpenBao HAProxy Maven curl", API + "tests/service/identity"),
     "hydra": Suite(part_api.hydra, "servers", "Go curl", API + "tests/service/identity"),
     "opa": Suite(part_service.opa, "servers", "OpenBao Go curl", API + "tests/service/pdp"),

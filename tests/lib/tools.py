@@ -21,6 +21,7 @@ LINT = ROOT / "tests" / "lint"
 PORCUPINE = ROOT / "tests" / "openbao" / "chaos" / "porcupine"
 CRATES = {
     "cargo-cyclonedx": "0.5.10",
+    "cargo-llvm-cov": "0.9.4",
     # The same version as the library gungraun in tests/bench/Cargo.toml: they speak a protocol.
     "gungraun-runner": "0.20.0",
 }
