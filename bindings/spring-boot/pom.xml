@@ -6,7 +6,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>org.baokit</groupId>
   <artifactId>baokit-spring-boot-starter</artifactId>
-  <version>0.11.0</version>
+  <version>0.12.0</version>
   <name>baokit-spring-boot-starter</name>
   <description>Imports configuration and database credentials from OpenBao into Spring Boot 3.5 and 4.</description>
   <licenses>

@@ -68,7 +68,7 @@ services:
       - ./tls/tls.key:/etc/traefik/tls.key:ro
 
   secrets-api:
-    image: secrets-api:0.11.0
+    image: secrets-api:0.12.0
     build:
       context: ../..
       dockerfile: examples/deploy/secrets-api.Dockerfile

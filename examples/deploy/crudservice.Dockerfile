@@ -1,5 +1,5 @@
 # The FastAPI application in examples/crudservice. Build it from the repository root:
-#   docker build -f examples/deploy/crudservice.Dockerfile -t crudservice:0.11.0 .
+#   docker build -f examples/deploy/crudservice.Dockerfile -t crudservice:0.12.0 .
 FROM docker.io/library/rust:1.100.1-slim-bookworm AS rust
 
 FROM docker.io/library/python:3.15.1-bookworm AS build

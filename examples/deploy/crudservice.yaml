@@ -27,7 +27,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: crudservice
-          image: registry.internal/crudservice:0.11.0 # change
+          image: registry.internal/crudservice:0.12.0 # change
           ports:
             - { name: http, containerPort: 8000 }
           env:

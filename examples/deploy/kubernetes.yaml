@@ -37,7 +37,7 @@ spec:
             matchLabels: { app.kubernetes.io/name: secrets-api }
       containers:
         - name: secrets-api
-          image: registry.internal/secrets-api:0.11.0 # change
+          image: registry.internal/secrets-api:0.12.0 # change
           ports:
             - { name: http, containerPort: 8000 }
           env:

@@ -1,5 +1,5 @@
 # The Secrets API. Build it from the repository root:
-#   docker build -f examples/deploy/secrets-api.Dockerfile -t secrets-api:0.11.0 .
+#   docker build -f examples/deploy/secrets-api.Dockerfile -t secrets-api:0.12.0 .
 FROM docker.io/library/rust:1.100.1-slim-bookworm AS build
 WORKDIR /source
 COPY . .

@@ -6,7 +6,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>org.baokit.examples</groupId>
   <artifactId>quickstart</artifactId>
-  <version>0.11.0</version>
+  <version>0.12.0</version>
 
   <properties>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
@@ -26,7 +26,7 @@
     <dependency>
       <groupId>org.baokit</groupId>
       <artifactId>baokit</artifactId>
-      <version>0.11.0</version>
+      <version>0.12.0</version>
     </dependency>
   </dependencies>
 

@@ -23,8 +23,8 @@ import repository
 from children import ROOT, CannotRun, output, run
 from report import COLOUR, Part
 
-# Version 0.10.
-COMMIT = "ecbad709"
+# Version 0.11.
+COMMIT = "a4fd4ca5"
 
 
 class Break(NamedTuple):
@@ -35,11 +35,7 @@ class Break(NamedTuple):
 
 
 # The programs that must fail. A name is a path, or `PAGE, block N` as this suite prints it. Empty this when COMMIT changes.
-EXCEPTIONS: dict[str, Break] = {
-    "docs/guide/crudservice.md, block 2": Break("the API doesn't start without authentication", "MISSING_SETTING"),
-    "docs/guide/hvac.md, block 2": Break("hvac needs token=CLIENT_TOKEN to use the client's login", "False"),
-    "docs/guide/rotate.md, block 1": Break("a rotation can't change the secret's shape", "the new secret lacks the key"),
-}
+EXCEPTIONS: dict[str, Break] = {}
 
 FILES = [
     "examples/quickstart.py", "examples/quickstart.mjs", "examples/tasks/*.py", "examples/tasks/*.mjs",

@@ -6,7 +6,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>org.baokit</groupId>
   <artifactId>baokit-android</artifactId>
-  <version>0.11.0</version>
+  <version>0.12.0</version>
   <packaging>aar</packaging>
   <name>baokit for Android</name>
   <description>Reads, writes and rotates secrets in OpenBao.</description>

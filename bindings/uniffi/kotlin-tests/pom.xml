@@ -7,7 +7,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>org.baokit.tests</groupId>
   <artifactId>baokit-tests</artifactId>
-  <version>0.11.0</version>
+  <version>0.12.0</version>
 
   <properties>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
@@ -28,7 +28,7 @@
     <dependency>
       <groupId>org.baokit</groupId>
       <artifactId>baokit</artifactId>
-      <version>0.11.0</version>
+      <version>0.12.0</version>
     </dependency>
     <dependency>
       <!-- This and the next depend on the same version of OkHttp. -->

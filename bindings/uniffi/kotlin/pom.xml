@@ -7,7 +7,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>org.baokit</groupId>
   <artifactId>baokit</artifactId>
-  <version>0.11.0</version>
+  <version>0.12.0</version>
   <packaging>jar</packaging>
   <name>baokit</name>
   <description>Reads, writes and rotates secrets in OpenBao.</description>

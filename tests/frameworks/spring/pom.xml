@@ -6,7 +6,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>org.baokit.tests</groupId>
   <artifactId>spring</artifactId>
-  <version>0.11.0</version>
+  <version>0.12.0</version>
 
   <properties>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>

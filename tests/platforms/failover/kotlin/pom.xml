@@ -6,7 +6,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>org.baokit.tests</groupId>
   <artifactId>failover</artifactId>
-  <version>0.11.0</version>
+  <version>0.12.0</version>
 
   <properties>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
@@ -25,7 +25,7 @@
     <dependency>
       <groupId>org.baokit</groupId>
       <artifactId>baokit</artifactId>
-      <version>0.11.0</version>
+      <version>0.12.0</version>
     </dependency>
     <dependency>
       <groupId>com.squareup.okhttp3</groupId>
