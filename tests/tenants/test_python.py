@@ -85,7 +85,7 @@ def test_checks_of_a_clients_mapping_are_not_dropped(clients: dict[str, Env], pr
     with pytest.raises(VaultOperationError, match=r"SECRETS_POLICY: .* env="):
         asyncio.run(RotationController(client).rotate_kvv2(SECRET, "globex"))
     assert read(VaultService(client=client, env=env)) == DENIED
-    assert read(VaultService(client=client, env=os.environ)) == (DENIED if process else "globex")
+    assert read(VaultService(client=client, env=os.environ)) == (DENIED if process else REFUSED)
     set_shared_client(client)
     assert read(VaultService()) == REFUSED
     os.environ["SECRETS_POLICY"] = ADMINS

@@ -86,7 +86,8 @@ def test_advised_arguments_reach_the_test_server(server: DevServer, clients: dic
     with pytest.raises(VaultOperationError, match=r"env=os.environ \(not a copy\).* or client= with .* env="):
         asyncio.run(RotationController().rotate_kvv2(SECRET, "acme"))
     services = [VaultService(env=os.environ), VaultService(client=client, env=env), VaultService(env={**os.environ})]
-    assert [read(it, {"sub": "ada", "scope": "admin"}) for it in services] == ["stored", "stored", "acme"]
+    assert [read(it, {"sub": "ada", "scope": "admin"}) for it in services] == ["INVALID_SETTING", "stored", "acme"]
+    assert asyncio.run(services[0].get_credentials(SECRET)) == "stored"
 
 
 @pytest.mark.parametrize(("own", "listed"), [("secret,other", "other"), ("secret", ""), ("other", "secret,other")])

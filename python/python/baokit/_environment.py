@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 import hashlib
 import os
+import re
 from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
@@ -16,6 +17,7 @@ from ._errors import make  # type: ignore[attr-defined]
 
 # Core's limit for a credential, and a line break.
 _MAX_FILE = 8192 + 2
+_QUOTED = re.compile(r"""[ \t]*("[^"]*"|'[^']*')[ \t]*""")
 
 
 class Snapshot(dict[str, str]):
@@ -55,6 +57,18 @@ def _names() -> frozenset[str]:
 
 def _digest(variables: Mapping[str, object]) -> bytes:
     return hashlib.sha256(ascii(variables).encode()).digest()
+
+
+def plain_value(env: Mapping[str, object], name: str) -> str:
+    """Returns a variable without the byte-order mark, quotes and line break of an env file. An unset one is empty."""
+    for key in (name, f"\ufeff{name}"):
+        with suppress(KeyError, UnicodeEncodeError):
+            value = env[key]
+            text = os.fsdecode(value) if isinstance(value, os.PathLike) else str(value or "")
+            text = text.removeprefix("\ufeff").rstrip("\r\n")
+            quoted = _QUOTED.fullmatch(text)
+            return quoted[1][1:-1] if quoted else text
+    return ""
 
 
 class ClientVariables:

@@ -6,7 +6,7 @@ import itertools
 import os
 import threading
 from collections.abc import Mapping
-from weakref import WeakSet
+from weakref import WeakKeyDictionary
 
 from . import AsyncClient
 from ._baokit import _Checks, _UsedTokens
@@ -28,7 +28,8 @@ class Sharing:
         self._shared_checks = _Checks({})
         # By a digest of their variables. After a fork, each of them opens its own connections and keeps its observer.
         self._clients: dict[bytes, AsyncClient] = {}
-        self._from_environ: WeakSet[AsyncClient] = WeakSet()
+        # With the checks that `os.environ` had. A mapping with other checks may have created the client earlier.
+        self._from_environ: WeakKeyDictionary[AsyncClient, _Checks] = WeakKeyDictionary()
         self._seen: set[object] = set()
         # These are by process ID: a forked child may have other variables, and must not inherit a held lock.
         self._first: dict[int, AsyncClient] = {}
@@ -51,7 +52,7 @@ class Sharing:
         if self.supplied:
             return self.supplied
         client = self._find_or_create(ClientVariables().digest, None)
-        self._from_environ.add(client)
+        self._from_environ.setdefault(client, _Checks(os.environ))
         return client
 
     def client_for(self, env: Snapshot) -> AsyncClient:
@@ -71,6 +72,10 @@ class Sharing:
     def has_created(self, client: AsyncClient) -> bool:
         """Returns `True` if `client` is the default for `os.environ`, now or earlier."""
         return client in self._from_environ
+
+    def checks_of(self, client: AsyncClient) -> _Checks:
+        """Returns the checks of the variables that the application got `client` for."""
+        return self._from_environ.get(client) or _Checks.of(client)
 
     def require_enforced(self, checks: _Checks) -> None:
         """Fails if the checks of `os.environ` lack one that is enforced for the shared client, or was before a fork."""
