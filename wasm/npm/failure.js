@@ -147,3 +147,6 @@ export function name(error, otherwise = "the runtime gave no reason") {
   const text = String(error?.code ?? error?.name ?? "");
   return /^[\w/]{1,64}$/.test(text) ? text : otherwise;
 }
+
+/** A failure of an application's function that baokit has described. Its message is safe to report, unlike that of its `cause`. */
+export class ExplainedFailure extends Error {}

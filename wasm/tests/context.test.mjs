@@ -44,6 +44,31 @@ test("only a direct client's token function sees the caller's async context", as
   assert.equal((await storage.run("root", () => failure(() => client.read(URI)))).code, "LOCAL_IO");
 });
 
+test("a failed token function of a Secrets API client reports that it had no async context", async () => {
+  const storage = new AsyncLocalStorage();
+  const read = (token) => storage.run({ token: "root" }, () => failure(() => Client.viaSecretsApi(URL, token).read(URI)));
+  const cases = [
+    [() => storage.getStore().token, "TypeError"],
+    [() => storage.getStore()?.token, "it returned no string"],
+    [() => storage.getStore()?.token ?? "", "it returned an empty string"],
+  ];
+  for (const [token, reason] of cases) {
+    const error = await read(token);
+    assert.match(error.message, new RegExp(`^LOCAL_IO: .*: ${reason}; it ran outside the caller's async context: .*a client for each request`));
+    assert.equal(error.cause?.name, reason === "TypeError" ? reason : undefined);
+  }
+
+  const thrown = new Error("a secret");
+  const error = await read(() => Promise.reject(thrown));
+  assert.equal(error.cause, thrown);
+  assert.doesNotMatch(error.message, /a secret/);
+  const signal = Object.assign(new Error(), { digest: "DYNAMIC_SERVER_USAGE" });
+  assert.equal(await read(() => Promise.reject(signal)), signal);
+
+  const direct = await failure(() => connect({ token: () => Promise.reject(thrown) }).read(URI));
+  assert.doesNotMatch(direct.message, /async context/);
+});
+
 test("the stack of an error includes the caller", async () => {
   const client = connect();
   const api = new SecretsApi({ fetch: new DevServer().fetch, audit() {} });

@@ -29,7 +29,7 @@ export async function visit({ Client }, currentVisitor, echo) {
     return currentVisitor();
   };
   const visitor = await currentVisitor();
-  const refused = /^LOCAL_IO: /;
+  const refused = /^LOCAL_IO: .*it ran outside the caller's async context/;
   const accepted = new RegExp(`^${visitor}$`);
 
   shared ??= connect(currentVisitor);
