@@ -13,6 +13,7 @@ import { Kept, keep } from "./kept.js";
 import { followAwsVariables, fromAwsVariables, fromFunction } from "./login.js";
 import { checkOptions } from "./options.js";
 import { resolve } from "./references.js";
+import { RequestOwners, isEdgeRoute } from "./request-owners.js";
 import { checked, texts } from "./settings.js";
 import {
   ApiResponse, NOT_A_VALUE, Name, OURS, SETTING, Secret, SecretValue, URI, Versions, boolean, isBytes, json, mistake, object, optional,
@@ -59,13 +60,17 @@ export class Client {
     const { provider, urls, allowedMounts, ...others } = checked(token ? { ...settings, token: undefined } : settings);
     const key = dpopKey && new DpopKey(dpopKey);
     const isForUser = token && settings.secretsApi !== undefined;
-    const supplier = fromFunction({ token: isForUser ? withoutContext(token) : token, login, jwt, awsCredentials }) ?? fromAwsVariables(followAwsVariables(env));
+    // An edge route can't leave the caller's context, so it keeps a token for each request instead.
+    const isPerRequest = isForUser && isEdgeRoute();
+    const guarded = isForUser && !isPerRequest ? withoutContext(token) : token;
+    const supplier = fromFunction({ token: guarded, login, jwt, awsCredentials }) ?? fromAwsVariables(followAwsVariables(env));
     const create = (sender, supplier) => new RawClient(provider, texts(others), urls, allowedMounts, env && lookup(env), sender, supplier, key);
-    this.#owner = call(() => new ClientOwner(sender, joinable(supplier), create));
+    const createOwner = () => new ClientOwner(sender, joinable(supplier), create);
+    this.#owner = call(() => (isPerRequest ? new RequestOwners(createOwner) : createOwner()));
   }
 
   static viaSecretsApi(url, token, options = {}) {
-    if (typeof token !== "function") wrong("token", "a function that returns an access token", SETTING, token);
+    if (typeof token !== "function" && typeof token !== "string") wrong("token", "an access token, or a function that returns one", SETTING, token);
     return new Client({ ...object(options, "options", SETTING), secretsApi: string(url, "url", SETTING), token });
   }
 
@@ -112,7 +117,7 @@ export class Client {
   }
 
   keep(uri, options) {
-    return operate(() => keep(this.#owner, uri, options));
+    return operate(() => keep(this.#owner.current(), uri, options));
   }
 
   /** Sends nothing: it asks the guard of the tenant's mounts. */
@@ -190,9 +195,10 @@ export class Client {
 
   async *watch(uri, options) {
     checkOptions("client.watch", options);
-    const watch = call(() => this.#owner.use((raw) => raw.watch(uri, options)));
+    const owner = call(() => this.#owner.current());
+    const watch = call(() => owner.use((raw) => raw.watch(uri, options)));
     try {
-      while (true) yield await operate(() => this.#owner.use(() => watch.next({ signal: options?.signal })));
+      while (true) yield await operate(() => owner.use(() => watch.next({ signal: options?.signal })));
     } finally {
       release(watch);
     }

@@ -1,9 +1,8 @@
 // The remains of a client whose memory in the module was freed: its settings and counters, without a credential.
 
 import { texts } from "./settings.js";
+import { addOperations } from "./stats.js";
 import { Client as RawClient } from "./wasm/baokit.js";
-
-/** @typedef {{ operation: string, code: string | null, calls: number, microseconds: number }} OperationStats */
 
 /** The settings need a credential, although a closed client never requests it. */
 const NO_TOKEN = { option: "token", supply: () => "" };
@@ -49,16 +48,6 @@ export class ClosedClient {
 
   /** Adds the calls that a stand-in has rejected to the counters. @param {any} standIn */
   addStats(standIn) {
-    /** @type {OperationStats[]} */
-    const totals = this.#stats.operations;
-    for (const added of standIn.stats().operations) {
-      const total = totals.find(({ operation, code }) => operation === added.operation && code === added.code);
-      if (total) {
-        total.calls += added.calls;
-        total.microseconds += added.microseconds;
-      } else {
-        totals.push(added);
-      }
-    }
+    addOperations(this.#stats.operations, standIn.stats().operations);
   }
 }

@@ -280,13 +280,13 @@ export class Client {
   static describeSettings(env?: Environment, provider?: string | null): Settings;
   /**
    * Makes a client that asks a Secrets API instead of OpenBao, for browsers and other programs without a token of the cluster.
-   * `token` returns an access token. It is called at the first need, and again when the service rejects the token. Operations
-   * that the API doesn't offer fail with `NOT_SUPPORTED`.
+   * `token` is an access token, or a function that returns one. That is called at the first need, and again when the service
+   * rejects the token. Operations that the API doesn't offer fail with `NOT_SUPPORTED`.
    *
-   * A client acts for one user, so a server creates one for each request. `token` runs outside the caller's async context,
-   * except in Next's edge routes.
+   * A client acts for one user, so a server creates one for each request. The function runs outside the caller's async context.
+   * In Next's edge routes it runs inside, and the client keeps a token for each request.
    */
-  static viaSecretsApi(url: string, token: () => string | Promise<string>, options?: SecretsApiOptions): Client;
+  static viaSecretsApi(url: string, token: string | (() => string | Promise<string>), options?: SecretsApiOptions): Client;
   readonly settings: Settings;
 
   /**

@@ -115,10 +115,17 @@ test("CORS preflight accepts the client's headers from allowed origins only", as
   assert.equal((await preflight("https://evil.example")).headers.get("access-control-allow-origin"), null);
 });
 
+test("the access token can be a string", async () => {
+  const client = Client.viaSecretsApi(url, idp.token({ scope: SCOPES }));
+  await client.write(`${URI}-string`, { token: "one" });
+  assert.equal((await client.read(`${URI}-string#token`)).exposeString(), "one");
+  assert.equal(await code(Client.viaSecretsApi(url, "invalid").read(URI)), "AUTHENTICATION_FAILED");
+});
+
 test("invalid settings throw before any request is sent", async () => {
   const wrong = (work, text) => assert.throws(work, (error) => error.code === "INVALID_SETTING" && error.message.includes(text));
   wrong(() => Client.viaSecretsApi("http://crud.example", () => ""), "use https");
-  wrong(() => Client.viaSecretsApi(url, "a token"), "a function");
+  wrong(() => Client.viaSecretsApi(url, undefined), "an access token, or a function");
   wrong(() => Client.viaSecretsApi(url, () => "", { dpopKey: {} }), "CryptoKeyPair");
   const dpopKey = await crypto.subtle.generateKey({ name: "ECDSA", namedCurve: "P-384" }, false, ["sign", "verify"]);
   wrong(() => Client.viaSecretsApi(url, () => "", { dpopKey }), "P-256");

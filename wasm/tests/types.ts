@@ -57,6 +57,7 @@ new Client({ tokn: "root" });
 new Client({ transport: "node" });
 new SecretsApi({ transport: "node" });
 Client.viaSecretsApi("https://api.example", () => "token", { transport: "node" });
+Client.viaSecretsApi("https://api.example", "token");
 // @ts-expect-error: there is no such transport.
 new Client({ transport: "http" });
 // @ts-expect-error: a URI is a text.

@@ -247,9 +247,18 @@ async function visitTwice(address) {
   for (const visitor of ["alice", "bob"]) results.add(await (await fetch(address, { headers: { visitor, echo } })).text());
   return [...results].join("\n");
 }
-for (const [name, command] of Object.entries(RUNTIMES)) {
+/** With this flag, Node's `AsyncLocalStorage` uses async hooks. */
+const NODE_WITH_HOOKS = [process.execPath, "--no-async-context-frame"];
+for (const [name, command] of Object.entries({ ...RUNTIMES, [`${NODE} with async hooks`]: NODE_WITH_HOOKS })) {
   row(name, "visitors' tokens", () => run(...command, "visitors-program.mjs", echo));
+  row(`${name}, broken escape`, "visitors' tokens", () => run(...command, "broken-escape-program.mjs"));
 }
+row("Deno, missing escape", "visitors' tokens", () => run(...RUNTIMES.Deno, "broken-escape-program.mjs", "missing"));
+row(`${NODE} with async hooks, no hook remains`, "visitors' tokens", () => run(...NODE_WITH_HOOKS, "promise-hooks.mjs"));
+row("workerd, broken escape", "visitors' tokens", async () => {
+  const { url, stop } = await serveWorker("broken-escape-worker.mjs", { hasNodeApis: true });
+  return fetchText(url).finally(stop);
+});
 row("workerd", "visitors' tokens", async () => {
   const { url, stop } = await serveWorker("visitors-worker.mjs", { hasNodeApis: true });
   return visitTwice(url).finally(stop);
@@ -370,6 +379,14 @@ async function startNext() {
 }
 row("Next", "node route", async () => fetchText(`${await startNext()}/node`));
 row("Next", "visitors' tokens", async () => visitTwice(`${await startNext()}/visitors`));
+row("Next", "visitors' tokens in an edge route", async () => {
+  const address = `${await startNext()}/edge-visitors`;
+  const visit = async (visitor) => (await fetch(address, { headers: { visitor } })).text();
+  assert.equal(await visit("alice"), "alice,alice,1");
+  assert.deepEqual(await Promise.all(["bob", "carol"].map(visit)), ["bob,bob,1", "carol,carol,1"]);
+  for (const visitor of ["closer", "dave"]) assert.equal(await visit(visitor), "CLIENT_CLOSED,CLIENT_CLOSED,0");
+  return "ok";
+});
 row("Next", "edge route", () => fetchText(`${next}/edge`));
 row("Chromium", "Next", () => browse(`${next}/next`));
 row("Next", "server component", async () => {

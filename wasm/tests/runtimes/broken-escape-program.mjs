@@ -1,0 +1,3 @@
+import { checkRefusal } from "./broken-escape.mjs";
+
+console.log(await checkRefusal());
