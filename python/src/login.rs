@@ -1,7 +1,10 @@
-//! The keywords `login` and `jwt`: functions that the client calls for each login.
+//! The keywords `login` and `jwt`, which are functions that the client calls for each login, and an `env`'s AWS keys.
 
-use baokit::{Code, Error, LoginRequest, SettingsBuilder};
+use std::sync::Arc;
+
+use baokit::{Code, Error, LoginRequest, Settings, SettingsBuilder};
 use baokit_core::config::table::{Group, SETTINGS};
+use baokit_core::identity::AwsCredentials;
 use pyo3::prelude::*;
 use pyo3::types::PyTuple;
 
@@ -68,6 +71,16 @@ impl Function {
     pub fn keyword(&self) -> &'static str {
         self.0
     }
+}
+
+/// Returns the keys of `env` if the client logs in with AWS IAM, and they aren't the process's.
+pub fn own_aws_keys(settings: &Settings, env: &Bound<'_, PyAny>) -> PyResult<Option<Arc<AwsCredentials>>> {
+    if settings.describe().get("credential").is_none_or(|kind| kind != "aws") {
+        return Ok(None);
+    }
+    let keys = env.py().import("baokit._environment")?.call_method1("own_aws_keys", (env,))?;
+    let keys: Option<(String, String, String)> = keys.extract()?;
+    Ok(keys.map(|(id, secret, token)| Arc::new(AwsCredentials::new(id, secret.into(), Some(token.into())))))
 }
 
 /// The `(path, body)` that a login function returns, or what is wrong with it.

@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use baokit::{Code, Error, Settings, Stats};
+use baokit_core::identity::AwsCredentials;
 use pyo3::prelude::*;
 use pyo3::{PyTraverseError, PyVisit};
 use tokio::runtime::Handle;
@@ -26,6 +27,7 @@ pub struct ProcessClient {
     /// The access checks in the variables that the client was created from.
     pub checks: Checks,
     callbacks: Arc<Callbacks>,
+    aws_keys: Option<Arc<AwsCredentials>>,
     observer: Arc<OnceLock<PythonObserver>>,
 }
 
@@ -49,14 +51,15 @@ impl Drop for ProcessState {
 
 impl ProcessClient {
     pub fn new(py: Python<'_>, settings: ClientSettings) -> PyResult<Self> {
-        let ClientSettings { core, revokes, callbacks } = settings;
-        let state = ProcessState::new(py, core)?;
+        let ClientSettings { core, revokes, callbacks, aws_keys } = settings;
+        let state = ProcessState::new(py, core, aws_keys.clone())?;
         Ok(Self {
             state: Arc::new(Mutex::new(state)),
             revokes,
             causes: Causes::default(),
             checks: Checks::default(),
             callbacks: Arc::new(callbacks),
+            aws_keys,
             observer: Arc::default(),
         })
     }
@@ -89,7 +92,7 @@ impl ProcessClient {
         };
         let closed = || raise(py, Error::new(Code::ClientClosed).about("client"));
         // Create the client outside the lock, because logging its warnings lets other threads run.
-        let created = ProcessState::new(py, settings.ok_or_else(closed)?)?;
+        let created = ProcessState::new(py, settings.ok_or_else(closed)?, self.aws_keys.clone())?;
         if let Some(observer) = self.observer() {
             created.client.observe(observer.clone()).map_err(|error| raise(py, error))?;
         }
@@ -195,10 +198,10 @@ impl ProcessClient {
 }
 
 impl ProcessState {
-    fn new(py: Python<'_>, settings: Settings) -> PyResult<Self> {
+    fn new(py: Python<'_>, settings: Settings, aws_keys: Option<Arc<AwsCredentials>>) -> PyResult<Self> {
         // Only if needed, because it starts the background threads.
         let _runtime = settings.keeps_token_alive().then(|| runtime(py).map(Handle::enter)).transpose()?;
-        let client = logged(py, baokit::Client::new(settings.clone()))?;
+        let client = logged(py, baokit::Client::with_aws_keys(settings.clone(), aws_keys))?;
         Ok(Self { process: std::process::id(), client, settings: Some(settings) })
     }
 }

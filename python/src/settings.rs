@@ -1,10 +1,12 @@
 //! Builds core's settings from keyword arguments and an environment. Core validates all values.
 
 use std::cell::RefCell;
+use std::sync::Arc;
 
 use baokit::{Code, Settings, SettingsBuilder};
 use baokit_core::config::parse;
 use baokit_core::config::table::{Group, Kind, SETTINGS};
+use baokit_core::identity::AwsCredentials;
 use pyo3::exceptions::{PyKeyError, PyTypeError, PyUnicodeEncodeError};
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyString, PyTuple};
@@ -30,6 +32,8 @@ pub struct ClientSettings {
     /// The keyword `revoke_on_close`.
     pub revokes: bool,
     pub callbacks: Callbacks,
+    /// Replaces the process's AWS credentials.
+    pub aws_keys: Option<Arc<AwsCredentials>>,
 }
 
 /// Rejects `Client(url)`. The message omits the arguments, which may include a token.
@@ -50,7 +54,9 @@ pub fn from_keywords(
 ) -> PyResult<ClientSettings> {
     let mut callbacks = Callbacks::default();
     let (builder, revokes) = builder(env, &Keywords::new(py, keywords), &mut callbacks)?;
-    Ok(ClientSettings { core: builder.build().map_err(|error| raise(py, error))?, revokes, callbacks })
+    let core = builder.build().map_err(|error| raise(py, error))?;
+    let aws_keys = env.map_or(Ok(None), |env| login::own_aws_keys(&core, env))?;
+    Ok(ClientSettings { core, revokes, callbacks, aws_keys })
 }
 
 /// Builds the settings of a Secrets API client. The exceptions of its callbacks are stored in `causes`.
@@ -76,7 +82,8 @@ pub fn for_secrets_api(
     if let Some(signer) = signer {
         builder = builder.dpop_key(token::dpop_key(&signer, causes, &mut callbacks)?);
     }
-    Ok(ClientSettings { core: builder.build().map_err(|error| raise(py, error))?, revokes: false, callbacks })
+    let core = builder.build().map_err(|error| raise(py, error))?;
+    Ok(ClientSettings { core, revokes: false, callbacks, aws_keys: None })
 }
 
 /// Consumes all keywords. Also returns `revoke_on_close`.

@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 import json
 import logging
+import os
+import re
 import subprocess
 import sys
 import threading
@@ -15,17 +17,18 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 from urllib.parse import urlencode
 
 import pytest
-from conftest import LIVENESS, app_role
+from conftest import LIVENESS, OPEN, app_role
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from test_asgi import call as call_api
 
 from baokit import AsyncClient, BaokitError, Client
 from baokit.asgi import SecretsApi
+from baokit.crudservice import VaultService, set_shared_client
 
 URI = "openbao+kv2://secret/logins#key"
 MARKER = "marker-secret"
@@ -261,3 +264,97 @@ def test_files_are_read_for_each_login(env: dict[str, str], tmp_path: Path) -> N
     file.write_text(f"{MARKER}\n")
     with Client.from_env(env, username="ada", password_file=file, auth_mount="py-users") as client:
         assert client.read(URI).expose() == "value"
+
+
+PROCESS_KEYS = {"AWS_ACCESS_KEY_ID": "PROCESS", "AWS_SECRET_ACCESS_KEY": "process-secret", "AWS_SESSION_TOKEN": "process-session"}
+ACME_KEYS = {"AWS_ACCESS_KEY_ID": "ACME", "AWS_SECRET_ACCESS_KEY": MARKER}
+
+
+class AwsServer(NamedTuple):
+    """A mock of OpenBao, and the variables of a client that logs in there with AWS IAM."""
+
+    env: dict[str, str]
+    requests: list[Any]
+
+    def signers(self) -> list[tuple[str, str | None]]:
+        """Returns the key ID and the session token of each login."""
+        logins = (json.loads(body) for path, _, body in self.requests if path == "/v1/auth/aws/login")
+        signed = (json.loads(b64decode(login["iam_request_headers"])) for login in logins)
+        return [(re.split("[=/]", it["Authorization"][0])[1], it.get("X-Amz-Security-Token", [None])[0]) for it in signed]
+
+
+@pytest.fixture
+def aws(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[AwsServer]:
+    for name in [name for name in os.environ if name.startswith("AWS_")]:
+        monkeypatch.delenv(name)
+    for name, value in (PROCESS_KEYS | {"HOME": str(tmp_path), "AWS_EC2_METADATA_DISABLED": "true"}).items():
+        monkeypatch.setenv(name, value)
+    auth = {"client_token": "token", "accessor": "a", "policies": [], "lease_duration": 3600, "renewable": True}
+    # One response describes both the mount and the secret.
+    secret = {"type": "kv", "path": "secret/", "options": {"version": "2"}, "data": {"key": "value"}, "metadata": {"version": 1}}
+    with mock(lambda: json.dumps({"auth": auth, "data": secret})) as (url, requests):
+        login = {"OPENBAO_IDENTITY_URL": url, "OPENBAO_AUTH_METHOD": "aws", "OPENBAO_AUTH_ROLE": "app"}
+        yield AwsServer(OPEN | login | {"OPENBAO_URL": url, "TENANT_ALLOWED_MOUNTS": "secret"}, requests)
+    set_shared_client(None)
+
+
+@pytest.mark.parametrize(
+    ("keys", "signer"),
+    [
+        (ACME_KEYS, ("ACME", None)),
+        (ACME_KEYS | {"AWS_SESSION_TOKEN": "acme-session"}, ("ACME", "acme-session")),
+        (PROCESS_KEYS, ("REFRESHED", "process-session")),
+        ({}, ("REFRESHED", "process-session")),
+    ],
+    ids=["own", "own temporary", "copied", "none"],
+)
+def test_aws_login_uses_the_keys_of_env_if_they_are_its_own(
+    aws: AwsServer, monkeypatch: pytest.MonkeyPatch, keys: dict[str, str], signer: tuple[str, str | None]
+) -> None:
+    env = aws.env | keys
+    with Client.from_env(env) as client:
+        env["AWS_ACCESS_KEY_ID"] = "REUSED"
+        monkeypatch.setenv("AWS_ACCESS_KEY_ID", "REFRESHED")
+        client.request("POST", "sys/tools/random")
+        assert MARKER not in f"{client!r} {client.settings}"
+    assert aws.signers() == [signer]
+
+
+@pytest.mark.parametrize("name", ACME_KEYS)
+def test_half_a_key_pair_in_env_fails_only_an_aws_login(aws: AwsServer, name: str) -> None:
+    env = aws.env | ACME_KEYS | {name: ""}
+    with pytest.raises(BaokitError, match=f"INVALID_SETTING: {name}: ") as caught:
+        Client.from_env(env)
+    assert MARKER not in str(caught.value)
+    Client.from_env({"OPENBAO_URL": env["OPENBAO_URL"], "OPENBAO_TOKEN": "token"} | ACME_KEYS | {name: ""}).close()
+
+
+def test_tenants_that_differ_only_in_aws_keys_share_no_client(aws: AwsServer, monkeypatch: pytest.MonkeyPatch) -> None:
+    for name, value in aws.env.items():
+        monkeypatch.setenv(name, value)
+    process = dict(os.environ)
+    acme, globex = (process | {"AWS_ACCESS_KEY_ID": name} for name in ("ACME", "GLOBEX"))
+    for env in (None, process, acme, globex, acme):
+        assert asyncio.run(VaultService(env=env).get_credentials(URI)) == "value"
+    for env in (process, acme):
+        asyncio.run(call_api(SecretsApi.from_env(env), "GET", f"/api/secrets/value?{urlencode({'uri': URI})}"))
+    assert [name for name, _ in aws.signers()] == ["PROCESS", "ACME", "GLOBEX", "ACME"]
+
+
+def test_copied_aws_keys_follow_a_refresh_before_the_first_call(aws: AwsServer, monkeypatch: pytest.MonkeyPatch) -> None:
+    service = VaultService(env=aws.env | PROCESS_KEYS)
+    monkeypatch.setenv("AWS_ACCESS_KEY_ID", "REFRESHED")
+    assert asyncio.run(service.get_credentials(URI)) == "value"
+    assert aws.signers() == [("REFRESHED", "process-session")]
+
+
+@pytest.mark.skipif(not hasattr(os, "fork"), reason="it needs fork")
+def test_forked_child_keeps_the_aws_keys_of_env(aws: AwsServer) -> None:
+    with Client.from_env(aws.env | ACME_KEYS) as client:
+        if (child := os.fork()) == 0:
+            try:
+                client.request("POST", "sys/tools/random", timeout=30)
+            finally:
+                os._exit(0)
+        os.waitpid(child, 0)
+    assert aws.signers() == [("ACME", None)]

@@ -193,10 +193,21 @@ impl Client {
     /// [`crate::Code::InvalidSetting`] if a certificate or key is unreadable or invalid;
     /// [`crate::Code::NoRuntime`] with `keep_token_alive` outside a tokio runtime.
     pub fn new(settings: Settings) -> Result<Self> {
+        Self::with_host(settings, NativeHost::new)
+    }
+
+    /// Like [`Client::new`], but an AWS login signs with `keys`, if given. It is public for the Python binding.
+    #[cfg(all(feature = "aws", not(target_family = "wasm")))]
+    #[doc(hidden)]
+    pub fn with_aws_keys(settings: Settings, keys: Option<Arc<baokit_core::identity::AwsCredentials>>) -> Result<Self> {
+        Self::with_host(settings, |settings| Ok(NativeHost::new(settings)?.with_aws_keys(keys)))
+    }
+
+    fn with_host(settings: Settings, host: impl FnOnce(&Settings) -> Result<NativeHost>) -> Result<Self> {
         for warning in settings.warnings() {
             tracing::warn!(code = warning.code().as_str(), "{}", warning.text());
         }
-        let host = NativeHost::new(&settings)?;
+        let host = host(&settings)?;
         let core = Arc::new(baokit_core::Client::new(host, settings));
         let token_upkeep = core.settings().keeps_token_alive().then(|| keep_token_alive(core.clone())).transpose()?;
         Ok(Self::from_parts(core, token_upkeep.map(Arc::new)))

@@ -46,6 +46,9 @@ pub struct NativeHost {
     dpop_key: Option<DpopKey>,
     /// Whether `send` logs each request. A client's request loop calls `log_attempt` instead.
     logs_sends: bool,
+    /// Replaces the process's AWS credentials.
+    #[cfg(feature = "aws")]
+    aws_keys: Option<Arc<baokit_core::identity::AwsCredentials>>,
 }
 
 impl NativeHost {
@@ -60,7 +63,19 @@ impl NativeHost {
         };
         let urls = settings.nodes().iter().map(parse).collect::<Result<_>>()?;
         let clients = Arc::new(RwLock::new(Some(Arc::new(HttpClients::of(settings)?))));
-        Ok(Self { clients, urls, dpop_key: settings.dpop_key().cloned(), logs_sends: false })
+        Ok(Self {
+            clients,
+            urls,
+            dpop_key: settings.dpop_key().cloned(),
+            logs_sends: false,
+            #[cfg(feature = "aws")]
+            aws_keys: None,
+        })
+    }
+
+    #[cfg(feature = "aws")]
+    pub(crate) fn with_aws_keys(self, aws_keys: Option<Arc<baokit_core::identity::AwsCredentials>>) -> Self {
+        Self { aws_keys, ..self }
     }
 
     /// Closes the connections as soon as no request is in flight. Later requests fail.
@@ -197,7 +212,10 @@ impl Host for NativeHost {
         &self,
         metadata_url: Option<&str>,
     ) -> Result<baokit_core::identity::AwsCredentials, Failure> {
-        erased(aws::credentials(metadata_url)).await
+        match self.aws_keys.as_deref() {
+            Some(keys) => Ok(keys.clone()),
+            None => erased(aws::credentials(metadata_url)).await,
+        }
     }
 
     async fn dpop_key(&self) -> Result<Option<String>, Failure> {

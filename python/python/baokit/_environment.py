@@ -14,18 +14,25 @@ from typing import cast
 from . import AsyncClient, BaokitError
 from ._baokit import _setting_names
 from ._errors import make  # type: ignore[attr-defined]
+from ._frames import clears_frames
 
 # Core's limit for a credential, and a line break.
 _MAX_FILE = 8192 + 2
+_AWS_KEY_PAIR = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY")
+# In botocore's order of precedence.
+_AWS_TOKENS = ("AWS_SECURITY_TOKEN", "AWS_SESSION_TOKEN")
+_AWS_NAMES = _AWS_KEY_PAIR + _AWS_TOKENS
 _QUOTED = re.compile(r"""[ \t]*("[^"]*"|'[^']*')[ \t]*""")
 
 
 class Snapshot(dict[str, str]):
     """A copy of a mapping of variables. Its `repr` shows none of them."""
 
+    is_aws_process: bool
+
     def __init__(self, env: Mapping[str, str]) -> None:
         # A mapping may have more than it lists, for example if it ignores case.
-        names = env if type(env) is dict else {*_names(), *(env.keys() if hasattr(env, "keys") else ())}
+        names = env if type(env) is dict else {*_names(), *_AWS_NAMES, *(env.keys() if hasattr(env, "keys") else ())}
         try:
             for name in names:
                 with suppress(KeyError, UnicodeEncodeError):
@@ -34,6 +41,8 @@ class Snapshot(dict[str, str]):
             # This raises the client's error for an argument that isn't a mapping.
             AsyncClient.describe_settings(env)
             raise
+        # Decided now, because its client may be created after the process has refreshed its keys, as in a forked worker.
+        self.is_aws_process = _is_aws_process(env)
 
     def __repr__(self) -> str:
         return "Snapshot([redacted])"
@@ -71,6 +80,34 @@ def plain_value(env: Mapping[str, object], name: str) -> str:
     return ""
 
 
+@clears_frames
+def own_aws_keys(env: Mapping[str, str]) -> tuple[str, str, str] | None:
+    """Returns the key ID, secret key and session token of `env`, or `None` to use the process's credentials.
+
+    A copy of the process's keys doesn't count, so that its client follows when the application refreshes them.
+    """
+    if _is_aws_process(env):
+        return None
+    pair = _aws_key_pair(env)
+    if not all(pair):
+        reason = "env has only one of AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
+        raise setting_error(_AWS_KEY_PAIR[pair.index("")], reason, "set both, or neither to log in as the process")
+    tokens = (plain_value(env, name) for name in _AWS_TOKENS)
+    return pair[0], pair[1], next(filter(None, tokens), "")
+
+
+def _is_aws_process(env: Mapping[str, str]) -> bool:
+    """Returns `True` if `env` has no AWS keys, or those of the process."""
+    if isinstance(env, Snapshot):
+        return env.is_aws_process
+    pair = _aws_key_pair(env)
+    return not any(pair) or pair == _aws_key_pair(os.environ)
+
+
+def _aws_key_pair(env: Mapping[str, str]) -> list[str]:
+    return [plain_value(env, name) for name in _AWS_KEY_PAIR]
+
+
 class ClientVariables:
     """The variables of `env` or `os.environ` that `from_env` reads. Its `repr` shows none of them."""
 
@@ -78,22 +115,31 @@ class ClientVariables:
         self._env = os.environ if env is None else env
         # In the order of reading, with `None` for those that are unset.
         self.read: dict[str, str | None] = {}
+        self._uses_aws = False
         # Creating the client reports the error.
         with suppress(BaokitError):
             AsyncClient.describe_settings(cast("Mapping[str, str]", self), provider=provider)
 
     def __getitem__(self, name: str) -> str:
+        # The process's keys don't identify a client, because it reads them again for each login.
+        if name.removeprefix("\ufeff") in _AWS_NAMES:
+            self._uses_aws = True
+            return self._env[name]
         self.read[name] = None
         value = self.read[name] = self._env[name]
         return value
 
     @property
     def digest(self) -> bytes:
-        return _digest(self.read)
+        return _digest({**self.read, "aws": self._aws_keys_of(self._env)})
 
     def match(self, env: Mapping[str, str]) -> bool:
         """Returns `True` if `env` configures the same client."""
-        return all(env.get(name) == value for name, value in self.read.items())
+        has_same_values = all(env.get(name) == value for name, value in self.read.items())
+        return has_same_values and self._aws_keys_of(env) == self._aws_keys_of(self._env)
+
+    def _aws_keys_of(self, env: Mapping[str, str]) -> tuple[str, str, str] | None:
+        return own_aws_keys(env) if self._uses_aws else None
 
     def find(self, *suffixes: str) -> tuple[str, str] | None:
         """Returns the name and value of the first variable that consists of a prefix and one of `suffixes`, and isn't empty."""
