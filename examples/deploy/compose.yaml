@@ -90,6 +90,8 @@ services:
       TENANT_ALLOWED_MOUNTS: secret # change
       SECRETS_API_REQUIRE_AUTH: "true"
       SECRETS_ENFORCE_SCOPES: "true"
+      # If tenants share the issuer, give each its own audience, or set SECRETS_TENANT_CLAIM.
+      SECRETS_AUDIENCE: crud.secrets
       OIDC_ISSUER: https://issuer.internal # change
       SECRETS_PUBLIC_URL: https://secrets.internal # change
       SHUTDOWN_TIMEOUT: 60

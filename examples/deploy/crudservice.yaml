@@ -47,6 +47,8 @@ spec:
             - { name: TENANT_ID, value: acme } # change
             - { name: SECRETS_API_REQUIRE_AUTH, value: "true" }
             - { name: SECRETS_ENFORCE_SCOPES, value: "true" }
+            # If tenants share the issuer, give each its own audience, or set SECRETS_TENANT_CLAIM.
+            - { name: SECRETS_AUDIENCE, value: crud.secrets }
             - { name: OIDC_ISSUER, value: "https://issuer.internal" } # change
             - { name: SECRETS_STORE, value: "openbao+kv2://pep/state" }
           volumeMounts:

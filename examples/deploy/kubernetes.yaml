@@ -56,6 +56,8 @@ spec:
             - { name: TENANT_ALLOWED_MOUNTS, value: secret } # change
             - { name: SECRETS_API_REQUIRE_AUTH, value: "true" }
             - { name: SECRETS_ENFORCE_SCOPES, value: "true" }
+            # If tenants share the issuer, give each its own audience, or set SECRETS_TENANT_CLAIM.
+            - { name: SECRETS_AUDIENCE, value: crud.secrets }
             - { name: OIDC_ISSUER, value: "https://issuer.internal" } # change
             - { name: SECRETS_PUBLIC_URL, value: "https://secrets.internal" } # change
             # A dedicated KVv2 mount where the replicas share the use counts of permits and proofs.
