@@ -1,6 +1,4 @@
-"""CRUDService's Secrets API in a FastAPI application. See README.md."""
-
-from __future__ import annotations
+"""CRUDService's Secrets API in a FastAPI application, beside a route of its own. See README.md."""
 
 import logging
 import os
@@ -8,15 +6,18 @@ import socket
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from importlib import import_module
+from typing import Annotated
 
 import uvicorn
-from fastapi import FastAPI
+from fastapi import Depends, FastAPI, Request
 from fastapi.middleware.trustedhost import TrustedHostMiddleware
 from fastapi.openapi.docs import get_swagger_ui_html
-from fastapi.responses import HTMLResponse
+from fastapi.responses import HTMLResponse, JSONResponse
+from fastapi.security import HTTPBearer
 
 from baokit import BaokitError
 from baokit.asgi import SecretsApi
+from baokit.crudservice import VaultOperationError, VaultService
 
 CALLS = """
   curl -X POST {url}/api/secrets/rotate -H 'Content-Type: application/json' \\
@@ -27,6 +28,24 @@ CALLS = """
 The second call reads the whole secret, since curl sends nothing after a #. This one reads the key:
   curl -G {url}/api/secrets/value --data-urlencode 'uri=openbao+kv2://secret/app/api#token'
 """
+
+
+def add_own_routes(app: FastAPI, api: SecretsApi) -> None:
+    """Adds a route that accepts the API's access tokens, and reads a secret on behalf of its caller."""
+    service = VaultService()
+    # This only declares the token in OpenAPI. With `auto_error`, it would reject DPoP tokens.
+    bearer = HTTPBearer(auto_error=False)
+
+    # With `from __future__ import annotations`, FastAPI couldn't resolve the local `api` in this annotation.
+    @app.get("/app/check", dependencies=[Depends(bearer)])
+    async def check(uri: str, context: Annotated[object, Depends(api.authenticate)]) -> dict[str, object]:
+        """Checks that the caller can use a secret, without returning its value."""
+        await service.get_credentials(uri, execution_context=context)
+        return {"uri": uri, "usable": True}
+
+    @app.exception_handler(VaultOperationError)
+    async def failure(_: Request, error: VaultOperationError) -> JSONResponse:
+        return JSONResponse({"code": error.code}, error.http_status or 502)
 
 
 def make_app() -> FastAPI:
@@ -42,7 +61,8 @@ def make_app() -> FastAPI:
             await api.finished()
 
         # FastAPI's own /openapi.json doesn't list a mounted application, and would hide the one that the API serves.
-        app = FastAPI(lifespan=lifespan, openapi_url=None)
+        app = FastAPI(lifespan=lifespan, openapi_url="/app/openapi.json", docs_url="/app/docs", redoc_url=None)
+        add_own_routes(app, api)
 
         @app.get("/docs")
         def docs() -> HTMLResponse:

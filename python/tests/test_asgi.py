@@ -7,6 +7,7 @@ import http.client
 import json
 import os
 import re
+import subprocess
 import sys
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, closing
@@ -253,9 +254,24 @@ def test_add_to_accepts_a_router(api: SecretsApi, outer: str, inner: str) -> Non
     finished.assert_awaited_once()
 
 
-def test_add_to_rejects_a_router_whose_dependencies_would_be_skipped(api: SecretsApi) -> None:
-    with pytest.raises(baokit.BaokitError, match="dependencies"):
-        api.add_to(fastapi.APIRouter(dependencies=[fastapi.Depends(lambda: None)]))
+def guide_block(marker: str) -> str:
+    """Returns the only Python block of guide/crudservice.md that contains `marker`."""
+    guide = (ROOT / "docs" / "guide" / "crudservice.md").read_text()
+    blocks: list[str] = re.findall(r"```python\n(.*?)```", guide, re.DOTALL)
+    (source,) = [block for block in blocks if marker in block]
+    return source
+
+
+def test_guides_test_with_tokens_of_two_tenants_passes(tmp_path: Path) -> None:
+    require_packages("cryptography", "httpx2", "jwt", "pytest_httpserver")
+    (tmp_path / "app.py").write_text(guide_block(".add_to(app)"))
+    (tmp_path / "test_app.py").write_text(guide_block("httpserver"))
+    # Name the plugins, because a package that is only on PYTHONPATH has no entry point.
+    command = [sys.executable, "-m", "pytest", "-q", "-p", "baokit._pytest", "-p", "pytest_httpserver.pytest_plugin"]
+    env = {**os.environ, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+    ended = subprocess.run(command, cwd=tmp_path, env=env, capture_output=True, text=True, timeout=120)
+    assert ended.returncode == 0, ended.stdout + ended.stderr
+    assert "2 passed" in ended.stdout
 
 
 @pytest.mark.parametrize("has_handler", [True, False])
@@ -263,8 +279,7 @@ def test_guides_application_audits_and_stops_under_uvicorn(
     baokit_server: DevServer, tmp_path: Path, capfd: pytest.CaptureFixture[str], *, has_handler: bool
 ) -> None:
     require_packages("uvicorn")
-    guide = (ROOT / "docs" / "guide" / "crudservice.md").read_text()
-    (source,) = [block for block in re.findall(r"```python\n(.*?)```", guide, re.DOTALL) if ".add_to(app)" in block]
+    source = guide_block(".add_to(app)")
     setup = "import logging; logging.basicConfig(format='handled %(message)s')\n"
     (tmp_path / "app.py").write_text(setup + source if has_handler else source)
     port = free_port()

@@ -1,4 +1,4 @@
-"""The example of the tenants guide, as it is printed, keeps apart tenants that have a mount each."""
+"""The guides' examples, as they are printed, and examples/crudservice keep tenants apart and pass refusals on."""
 
 import asyncio
 import json
@@ -12,7 +12,7 @@ from types import SimpleNamespace
 import httpx2
 import pytest
 from conftest import LAUNCHER
-from entry_points import DENIED, PUBLIC_URL, USERS, Call, in_fork, outcome, summary
+from entry_points import DENIED, LIMIT, PUBLIC_URL, SECRET, USERS, Call, EntryPoints, Env, in_fork, outcome, summary
 from identity import IdentityServer, Json
 
 from baokit import BaokitError, Client
@@ -76,10 +76,23 @@ def example(
         TENANT_ALLOWED_MOUNTS=",".join(USERS),
         OIDC_ISSUER=identity.url,
     )
-    (code,) = re.findall(r"```python\n(.*?)```", GUIDE.read_text(), re.DOTALL)
+    return SimpleNamespace(**run_block(GUIDE), identity=identity)
+
+
+def run_block(page: Path) -> Json:
+    """Runs the only Python block of a page, and returns its globals."""
+    (code,) = re.findall(r"```python\n(.*?)```", page.read_text(), re.DOTALL)
     names: Json = {}
     exec(code, names)
-    return SimpleNamespace(**names, identity=identity)
+    return names
+
+
+def get(app: object, path: str, token: str | None) -> httpx2.Response:
+    async def send() -> httpx2.Response:
+        async with httpx2.AsyncClient(transport=httpx2.ASGITransport(app)) as http:
+            return await http.get(PUBLIC_URL + path, headers={"Authorization": f"Bearer {token}"} if token else {})
+
+    return asyncio.run(send())
 
 
 def request(example: SimpleNamespace, arguments: Json) -> object:
@@ -91,8 +104,8 @@ def request(example: SimpleNamespace, arguments: Json) -> object:
     return summary(response.json()) if response.content else response.status_code
 
 
-def call_of(example: SimpleNamespace, user: str | None, tenant: str, mount: str) -> Call:
-    return Call(user and example.identity.claims(user, aud=f"secrets.{tenant}"), secret(mount))
+def call_of(example: SimpleNamespace, user: str | None, tenant: str | None, mount: str) -> Call:
+    return Call(user and example.identity.claims(user, tenant_id=tenant), secret(mount))
 
 
 def read(example: SimpleNamespace, tenant: str, call: Call) -> object:
@@ -110,6 +123,7 @@ def test_two_tenants_stay_apart(example: SimpleNamespace) -> None:
             (tenant, call_of(example, USERS[tenant], tenant, tenant), tenant),
             (tenant, call_of(example, USERS[tenant], tenant, other), "TENANT_MOUNT_MISMATCH"),
             (tenant, call_of(example, USERS[tenant], other, tenant), DENIED),
+            (tenant, call_of(example, USERS[tenant], None, tenant), DENIED),
             (tenant, call_of(example, USERS[other], tenant, tenant), DENIED),
             (tenant, call_of(example, None, tenant, tenant), "TOKEN_MISSING"),
         ]
@@ -122,6 +136,49 @@ def test_two_tenants_stay_apart(example: SimpleNamespace) -> None:
     # Calls by path have no tenant guard, so only the credential stops this one.
     assert outcome(example.tenants["acme"].client.kv2("globex").read("app")) == "PERMISSION_DENIED"
     assert request(example, {"method": "GET", "url": f"{PUBLIC_URL}/tenants/acme/metrics"}) == 404
+
+
+def test_own_route_serves_only_the_tenants_permitted_callers(example: SimpleNamespace) -> None:
+    def call(path_tenant: str, user: str, **claims: str) -> httpx2.Response:
+        token = example.identity.token(example.identity.claims(user, **claims))
+        return get(example.app, f"/tenants/{path_tenant}/token", token)
+
+    for tenant, user in USERS.items():
+        assert call(tenant, user, tenant_id=tenant).json() == tenant
+    assert call("acme", "ada", tenant_id="globex").status_code == 403
+    assert call("acme", "ada").status_code == 403
+    assert call("initech", "ada", tenant_id="initech").status_code == 404
+    unlisted = call("acme", "bob", tenant_id="acme")
+    assert (unlisted.status_code, unlisted.json()) == (403, {"code": DENIED})
+    anonymous = get(example.app, "/tenants/acme/token", None)
+    assert (anonymous.status_code, "WWW-Authenticate" in anonymous.headers) == (401, True)
+    assert example.app.openapi()["paths"]["/tenants/{name}/token"]["get"]["security"] == [{"HTTPBearer": []}]
+
+
+def test_crudservice_example_checks_callers_of_its_own_route(
+    entry_points: EntryPoints, identity: IdentityServer, clients: dict[str, Env], checks: Env
+) -> None:
+    url = entry_points.serve(clients["acme"] | checks | {"SECRETS_TENANT_CLAIM": "tenant_id"}, is_asgi=True)
+
+    def status(user: str, tenant: str) -> object:
+        headers = {"Authorization": f"Bearer {identity.token(identity.claims(user, tenant_id=tenant))}"}
+        return httpx2.get(f"{url}/app/check", params={"uri": SECRET}, headers=headers, timeout=LIMIT, trust_env=False).status_code
+
+    assert [status("ada", "acme"), status("ada", "globex"), status("bob", "acme")] == [200, 403, 403]
+    described = httpx2.get(f"{url}/app/openapi.json", timeout=LIMIT, trust_env=False).json()
+    assert described["paths"]["/app/check"]["get"]["security"] == [{"HTTPBearer": []}]
+
+
+def test_forwarded_expired_token_gets_401(
+    entry_points: EntryPoints, identity: IdentityServer, clients: dict[str, Env], checks: Env
+) -> None:
+    names = run_block(GUIDE.with_name("secrets-api.md"))
+    names["SECRETS_API"] = entry_points.serve(clients["acme"] | checks, is_asgi=True)
+    claims = identity.claims("ada", tenant_id="acme")
+    assert get(names["app"], "/token", identity.token(claims)).json() == "acme"
+    assert get(names["app"], "/token", identity.token(claims | {"tenant_id": "globex"})).status_code == 403
+    expired = get(names["app"], "/token", identity.key.sign({"typ": "at+jwt", "kid": "one"}, claims | {"exp": 1}))
+    assert (expired.status_code, expired.headers["WWW-Authenticate"]) == (401, 'Bearer error="invalid_token"')
 
 
 def test_tenant_gets_new_rules_and_leaves(example: SimpleNamespace) -> None:
