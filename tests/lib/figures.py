@@ -179,7 +179,7 @@ def crudservice_table(requests: dict[str, Any]) -> str:
 
 
 def _crudservice_headline(requests: dict[str, Any]) -> str:
-    _, asgi, classes = (f"{cell['ratio']:.2f}" for cell in requests["a read"].values())
+    _, asgi, classes, *_ = (f"{cell['ratio']:.2f}" for cell in requests["a read"].values())
     return (
         f"[In a FastAPI service](docs/performance.md#a-fastapi-service), a checked read with a reused token takes {asgi} of "
         f"the CPU time of PyJWT and hvac with baokit's ASGI app, and {classes} with its classes for CRUDService."

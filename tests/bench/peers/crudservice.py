@@ -24,7 +24,12 @@ ROUNDS, IN_FLIGHT = 12, 16
 # A turn has one request for each secret of a folder.
 SECRETS = {"read": 480, "rotate": 160}
 # The modules in python/crudservice. The first is the peer.
-APPLICATIONS = {"PyJWT and hvac": "with_hvac", "the ASGI app": "with_asgi", "PyJWT and the classes": "with_classes"}
+APPLICATIONS = {
+    "PyJWT and hvac": "with_hvac",
+    "the ASGI app": "with_asgi",
+    "PyJWT and the classes": "with_classes",
+    "`authenticate` and the classes": "with_authenticate",
+}
 
 
 class Application(NamedTuple):

@@ -1,4 +1,4 @@
-"""Parses the requests of the two applications that have their own routes."""
+"""Parses the requests of the applications that have their own routes."""
 
 import os
 from typing import Any

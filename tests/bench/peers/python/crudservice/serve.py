@@ -1,4 +1,4 @@
-"""Serves one of the three applications. The arguments are its module and its port."""
+"""Serves one of the applications. The arguments are its module and its port."""
 
 import logging
 import os
