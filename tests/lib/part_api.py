@@ -4,6 +4,8 @@ import os
 import sys
 
 import built
+import keycloak_tenants
+import servers
 import tools
 from children import ROOT, server
 from ports import free_port
@@ -19,8 +21,12 @@ def identity(part: Part) -> None:
 
 
 def keycloak(part: Part) -> None:
-    """the guide's calls with tokens from Keycloak, on a real cluster"""
-    built.test(part, "secrets-api".__eq__, "--ignored", "keycloak", env={"KEYCLOAK": str(tools.keycloak())})
+    """the guide's calls with tokens from Keycloak, on a real cluster; the tenant guard with Keycloak's mappers"""
+    folder = tools.keycloak()
+    built.test(part, "secrets-api".__eq__, "--ignored", "keycloak", env={"KEYCLOAK": str(folder)})
+    if not part.pattern:
+        with keycloak_tenants.issuer(folder) as issuer, servers.real_server() as openbao:
+            keycloak_tenants.check(part, built.program("secrets-api"), issuer, openbao)
 
 
 def hydra(part: Part) -> None:
