@@ -280,6 +280,11 @@ impl Error {
     }
 
     /// Attaches the transport failure that caused the error.
+    pub(crate) fn with_response_of(mut self, other: &Self) -> Self {
+        self.0.response.clone_from(&other.0.response);
+        self
+    }
+
     pub(crate) fn with_source(mut self, failure: Failure) -> Self {
         self.0.source = Some(failure);
         self

@@ -238,6 +238,21 @@ fn client_refreshes_expired_token_but_not_on_missing_scope() {
 }
 
 #[test]
+fn expired_token_that_is_not_replaced_fails_with_the_services_status_and_code() {
+    let web = ApiHost::new(&[]);
+    let expired = || web.service.token(json!({"exp": web.service.wall() - 100}));
+    for tokens in [&[expired()][..], &[expired(), expired()]] {
+        let client = web.client(tokens, |settings| settings);
+        let concurrent = web.service.world.run_all((0..3).map(|_| client.read(TOKEN)));
+        for read in concurrent.into_iter().chain([web.run(client.read(TOKEN))]) {
+            let error = read.unwrap_err();
+            assert_eq!((error.code(), error.status()), (Code::AuthenticationFailed, Some(401)), "{error}");
+            assert!(error.to_string().contains("TOKEN_EXPIRED"), "{error}");
+        }
+    }
+}
+
+#[test]
 fn each_attempt_sends_fresh_dpop_proof() {
     let mut web = ApiHost::new(&[("INBOUND_AUTH_MODE", "dpop")]);
     web.service.put("app", json!({"token": "canary-value"}));

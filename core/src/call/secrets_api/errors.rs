@@ -6,9 +6,12 @@ use crate::error::{Code, Error, Reason};
 use crate::http::Response;
 use crate::secret::from_json;
 
+/// The maximum length of a code that a message quotes.
+const MAX_CODE: usize = 40;
+
 /// The ways in which the service denies access, as `(key, reason, advice)`. The key matches the response's `code` or
 /// `error` field. The advice replaces the error code's default advice, which applies only to OpenBao.
-const REJECTIONS: [(&str, &str, &str); 10] = [
+const REJECTIONS: [(&str, &str, &str); 11] = [
     (
         "APPROVAL_REQUIRED",
         "a control group deferred the service's request to OpenBao",
@@ -32,6 +35,11 @@ const REJECTIONS: [(&str, &str, &str); 10] = [
         "give the client a DPoP signer or key: the one that the access token is bound to",
     ),
     ("invalid_audience", "the access token is for another audience", "get a token for the audience of this service"),
+    (
+        "invalid_tenant",
+        "the access token isn't for the service's tenant",
+        "get a token for that tenant; the error's server messages say what it lacks",
+    ),
     (
         "insufficient_scope",
         "the access token lacks the scope that this operation needs",
@@ -62,7 +70,12 @@ pub(crate) fn parse_error(spec: &RequestSpec, response: &Response) -> Option<(Er
         let error = error.because("the Secrets API can't connect or log in to its backend");
         return Some((error.with_advice("the operator should check the service's log"), false));
     }
+    // Name the service's code, because all its 401s have the same one here. Other text from a server isn't quoted.
+    let is_code = name.len() <= MAX_CODE && name.bytes().all(|byte| byte.is_ascii_uppercase() || byte == b'_');
     let error = match REJECTIONS.iter().find(|(key, ..)| *key == name || Some(*key) == kind) {
+        Some((_, reason, advice)) if response.status() == 401 && is_code => {
+            error.because(format!("{reason} ({name})")).with_advice(advice)
+        }
         Some((_, reason, advice)) => error.because(*reason).with_advice(advice),
         None => error.because(format!("the Secrets API returned {}", response.status())),
     };

@@ -40,7 +40,15 @@ impl Tokens {
             (LoginStep::Done(grant), Some(rejected)) if grant.proof.is_same_credential(&rejected) => {
                 let error = Error::new(Code::AuthenticationFailed).about(loader.name());
                 let cause = if loader.is_token_function() { Cause::TokenFunction } else { Cause::TokenRejected };
-                Err(error.because("it still holds a token that the server rejects").caused_by(cause))
+                let reason = "it still holds a token that the server rejects";
+                let error = match self.api_rejection.take() {
+                    // An application that forwards a visitor's token must be able to pass the 401 on.
+                    Some(rejection) => error
+                        .because(format!("{reason}: {}", rejection.reason().unwrap_or_default()))
+                        .with_response_of(&rejection),
+                    None => error.because(reason),
+                };
+                Err(error.caused_by(cause))
             }
             (step, _) => Ok(step),
         }
