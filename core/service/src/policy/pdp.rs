@@ -144,7 +144,7 @@ impl Pdp {
         let body = question::many(batch, self.settings.has_opaque_ids)?;
         let response = self.post(host, &target, body, &first.question).await?;
         // Without a discovery document, only this shows that the PDP has no batch endpoint.
-        if matches!(response.status(), 404 | 405) {
+        if matches!(response.status(), 404 | 405 | 501) {
             return Ok(None);
         }
         response::many(self.accept(response)?.body(), batch.len()).map(Some)

@@ -469,14 +469,13 @@ fn batch_is_sent_singly_if_its_endpoint_is_missing() {
     let caller = Caller::anonymous();
     let questions = [question(&caller), question(&caller)];
     let not_found = || raw(404, "text/plain", b"404 page not found".to_vec());
-    let only_single =
-        world(
-            move |seen| {
-                if seen.target.ends_with("/evaluations") { not_found() } else { json(200, r#"{"decision":true}"#) }
-            },
-        );
-    let decisions = only_single.run(pdp().evaluate_all(&only_single, &questions)).unwrap();
-    assert_eq!(decisions.iter().map(|decision| decision.permit).collect::<Vec<_>>(), [true, true]);
+    for status in [404, 405, 501] {
+        let only_single = world(move |seen| {
+            if seen.target.ends_with("/evaluations") { json(status, "{}") } else { json(200, r#"{"decision":true}"#) }
+        });
+        let decisions = only_single.run(pdp().evaluate_all(&only_single, &questions)).unwrap();
+        assert_eq!(decisions.iter().map(|decision| decision.permit).collect::<Vec<_>>(), [true, true]);
+    }
 
     let neither = world(move |_| not_found());
     let error = neither.run(pdp().evaluate_all(&neither, &questions)).unwrap_err();
