@@ -303,10 +303,11 @@ def aws(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[AwsServer]:
     [
         (ACME_KEYS, ("ACME", None)),
         (ACME_KEYS | {"AWS_SESSION_TOKEN": "acme-session"}, ("ACME", "acme-session")),
+        (PROCESS_KEYS | ACME_KEYS, ("ACME", None)),
         (PROCESS_KEYS, ("REFRESHED", "process-session")),
         ({}, ("REFRESHED", "process-session")),
     ],
-    ids=["own", "own temporary", "copied", "none"],
+    ids=["own", "own temporary", "own in a copy", "copied", "none"],
 )
 def test_aws_login_uses_the_keys_of_env_if_they_are_its_own(
     aws: AwsServer, monkeypatch: pytest.MonkeyPatch, keys: dict[str, str], signer: tuple[str, str | None]

@@ -92,8 +92,10 @@ def own_aws_keys(env: Mapping[str, str]) -> tuple[str, str, str] | None:
     if not all(pair):
         reason = "env has only one of AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
         raise setting_error(_AWS_KEY_PAIR[pair.index("")], reason, "set both, or neither to log in as the process")
+    # In a copy of `os.environ` with other keys, the process's session token would make AWS reject them.
+    inherited = {plain_value(os.environ, name) for name in _AWS_TOKENS}
     tokens = (plain_value(env, name) for name in _AWS_TOKENS)
-    return pair[0], pair[1], next(filter(None, tokens), "")
+    return pair[0], pair[1], next((token for token in tokens if token and token not in inherited), "")
 
 
 def _is_aws_process(env: Mapping[str, str]) -> bool:
