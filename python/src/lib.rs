@@ -55,6 +55,8 @@ mod _baokit {
     #[pymodule_export]
     use crate::asgi::{Exchange, SecretsApi};
     #[pymodule_export]
+    use crate::caller::VerifiedCaller;
+    #[pymodule_export]
     use crate::checks::{_setting_names, Checks, UsedTokens};
     #[pymodule_export]
     use crate::client::{AsyncClient, Client};

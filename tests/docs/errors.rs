@@ -42,14 +42,17 @@ fn client() -> String {
 fn service() -> String {
     let meanings = meanings("core/service/src/error.rs");
     let (mut entries, mut previous) = (Vec::new(), "");
-    for code in baokit_service::Code::ALL {
+    let all = baokit_service::Code::ALL;
+    let mut codes = all.to_vec();
+    codes.sort_by_key(|code| all.iter().position(|first| first.as_str() == code.as_str()));
+    for code in codes {
         let (name, meaning) = (code.as_str(), &meanings[&format!("{code:?}")]);
         let facts = [
             what_to_do(code.advice()),
             ("Status", code.status().to_string()),
             ("Field `error`", format!("`{}`", code.kind())),
         ];
-        // Consecutive rows with the same code share a heading.
+        // Rows with the same code share a heading.
         entries.push(if name == previous { description(meaning, &facts) } else { entry(name, meaning, &facts) });
         previous = name;
     }

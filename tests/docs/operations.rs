@@ -63,10 +63,11 @@ const LACKING: [(&str, &str, &str); 2] = [
 ];
 
 /// Methods that only hosts, the Secrets API and ha-cluster call, and the one behind each language's resolver.
-const FOR_HOSTS: [&str; 10] = [
+const FOR_HOSTS: [&str; 11] = [
     "call_engine",
     "check_copy",
     "check_login",
+    "ignores_namespaces",
     "keep_token_alive",
     "kv2_destroy_orphaned_stage",
     "kv2_destroy_without_stage",

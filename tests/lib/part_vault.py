@@ -25,7 +25,8 @@ def vault(part: Part) -> None:
     """the client, the shared flows' requests and the command on real Vault; LDAP with slapd"""
     built.test(part, "baokit-openbao".__eq__, "--ignored", "real_vault", env={"BAO_BIN": str(_vault())})
     without_nightly = [f"--ignore={TESTS / name}" for name in ("test_aws.py", "test_failover.py")]
-    _pytest(part, "the command on Vault", [TESTS, *without_nightly])
+    env = {"BAOKIT_SECRETS_API": str(built.program("secrets-api"))}
+    _pytest(part, "the command and the service on Vault", [TESTS, *without_nightly], env=env)
 
 
 def vault_aws(part: Part) -> None:

@@ -121,7 +121,8 @@ def tenant(openbao: str, clients: dict[str, Env], checks: Env) -> Env:
         client.request("POST", "sys/mounts/secret", {"type": "kv", "options": {"version": "2"}})
         for uri in (API, OTHER):
             client.write(uri, {"user": "app", "token": "one"})
-    return clients["acme"] | checks | {"OPENBAO_NAMESPACE": namespace, "ENABLE_AUTHORIZATION": "false", "TENANT_SALT": SALT}
+    only_scopes = {"ENABLE_AUTHORIZATION": "false", "SECRETS_AUDIENCE": "crud.secrets"}
+    return clients["acme"] | checks | only_scopes | {"OPENBAO_NAMESPACE": namespace, "TENANT_SALT": SALT}
 
 
 def answers(folder: Path, env: Env) -> list[list[str]]:

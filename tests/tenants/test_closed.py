@@ -61,7 +61,8 @@ def test_classes_without_a_check_refuse_a_request(name: str, entry_points: Entry
     run = getattr(entry_points, name)(env | OPEN)
     assert [run(call)[0] for call in calls] == ["acme", "acme", "rotated"]
     run = getattr(entry_points, name)(env | {"SECRETS_ENFORCE_SCOPES": "true"})
-    assert [run(Call({"sub": "ada", "scope": scope}))[0] for scope in ("secrets.read", "openid")] == ["acme", DENIED]
+    ada = {"sub": "ada", "tenant_id": "acme"}
+    assert [run(Call(ada | {"scope": scope}))[0] for scope in ("secrets.read", "openid")] == ["acme", DENIED]
 
 
 @pytest.mark.parametrize("context", [
@@ -89,7 +90,7 @@ def test_issuer_enables_authentication_and_scopes(
     name: str, entry_points: EntryPoints, env: Env, identity: IdentityServer
 ) -> None:
     env |= SALT | {"OIDC_ISSUER": identity.url}
-    reader = identity.claims("ada", scope="secrets.read")
+    reader = identity.claims("ada", scope="secrets.read", tenant_id="acme")
     run = getattr(entry_points, name)(env)
     assert [run(call)[0] for call in (Call(None), Call(reader), Call(reader, value="acme"))] == ["TOKEN_MISSING", "acme", DENIED]
     if name in HOSTS:
@@ -102,7 +103,7 @@ def test_issuer_enables_authentication_and_scopes(
 def test_url_enables_the_pdp(name: str, entry_points: EntryPoints, env: Env, identity: IdentityServer) -> None:
     env |= SALT | {"OIDC_ISSUER": identity.url, "PDP_URL": identity.url}
     for more, expected in (({}, DENIED), ({"ENABLE_AUTHORIZATION": "false"}, "acme")):
-        assert getattr(entry_points, name)(env | more)(Call(identity.claims("gus")))[0] == expected
+        assert getattr(entry_points, name)(env | more)(Call(identity.claims("gus", tenant_id="acme")))[0] == expected
         assert len(identity.questions) == 1
 
 

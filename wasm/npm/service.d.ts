@@ -12,6 +12,8 @@ export interface AuditEvent {
   ts: string;
   /** The value of `TENANT_ID`. */
   tenant_id: string;
+  /** The caller's tenants, comma-separated, if it was denied and `tenant_id` isn't among them. */
+  caller_tenant?: string;
   /** The access token's subject, or `anonymous`. */
   subject: string;
   /** `true` if the issuer signed the token, but the sender may not be its subject. */

@@ -175,8 +175,10 @@ impl Drop for RunToCompletion {
     }
 }
 
-/// Converts a request for the API.
-fn from_axum(parts: &Parts, body: Zeroizing<Vec<u8>>) -> api::Request<'_> {
+/// Converts a request for the API. Public for the Python package, which authenticates requests to other routes.
+#[doc(hidden)]
+#[must_use]
+pub fn from_axum(parts: &Parts, body: Zeroizing<Vec<u8>>) -> api::Request<'_> {
     let mut request = convert::request(parts, body);
     request.peer = parts.extensions.get::<ConnectInfo<SocketAddr>>().map(|peer| peer.0.ip());
     let certificate = parts.extensions.get::<ClientCertificate>();

@@ -173,6 +173,7 @@ impl Audit {
             event: kind,
             ts: rfc3339(now),
             tenant_id: self.tenant.clone(),
+            caller_tenant: None,
             subject: caller.subject().to_owned(),
             subject_unproven: false,
             issuer: caller.issuer.clone(),

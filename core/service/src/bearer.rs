@@ -26,9 +26,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use baokit_core::Host;
+use serde_json::{Map, Value};
 use sha2::{Digest, Sha256};
 
-use self::claims::Claims;
+use self::claims::{ClaimNames, Claims};
 pub use self::dpop::UsedProof;
 use self::issuer::Source;
 pub(crate) use self::jwk::ALGORITHMS;
@@ -59,6 +60,8 @@ pub struct Presented<'a> {
     pub dpop: &'a [&'a str],
     /// The client certificate, as returned by [`certificate::of_request`].
     pub certificate: Option<&'a SenderKey>,
+    /// Whether `path` is relative to the origin of `SECRETS_PUBLIC_URL`, as for an application's own routes.
+    pub(crate) has_full_path: bool,
 }
 
 impl<'a> Presented<'a> {
@@ -95,8 +98,7 @@ pub struct Authenticated {
 pub struct Bearer {
     /// The key cache for each issuer.
     issuers: Vec<(String, Keys)>,
-    scope_claims: Vec<String>,
-    subject_claims: Vec<String>,
+    claim_names: ClaimNames,
     verified: Mutex<Cache>,
     checks: AtomicU64,
     public: Vec<Endpoint>,
@@ -113,8 +115,7 @@ impl Bearer {
         let keys = |(issuer, source)| (issuer, Keys::new(source, settings.keys_ttl));
         Self {
             issuers: Source::all(settings).into_iter().map(keys).collect(),
-            scope_claims: settings.scope_claims.clone(),
-            subject_claims: settings.pdp.as_ref().map(|pdp| pdp.subject_claims.clone()).unwrap_or_default(),
+            claim_names: ClaimNames::new(settings),
             verified: Mutex::default(),
             checks: AtomicU64::new(0),
             public: settings.public_url.iter().chain(&settings.more_public_urls).cloned().collect(),
@@ -248,7 +249,7 @@ impl Bearer {
 
     /// Verifies the token against its issuer's current keys. Returns its claims and the time of the last key fetch.
     async fn claims<H: Host>(&self, host: &H, token: &str) -> Result<(Arc<Claims>, Duration)> {
-        let parse = || Jws::parse(token).map_err(|reason| invalid(format!("the token {reason}")));
+        let parse = || parse_token(token);
         let hash: [u8; 32] = Sha256::digest(token).into();
         let known = self.lock().get(&hash);
         // New claims are untrusted until the signature is verified. They only select the issuer's keys.
@@ -256,7 +257,7 @@ impl Bearer {
             Some(known) => (known.claims.clone(), None),
             None => {
                 let jws = parse()?;
-                (Arc::new(Claims::read(&jws, &self.scope_claims, &self.subject_claims)?), Some(jws))
+                (Arc::new(Claims::read(&jws, &self.claim_names)?), Some(jws))
             }
         };
         let kid = claims.kid.as_deref();
@@ -338,9 +339,9 @@ impl Bearer {
             }
             (Scheme::Dpop, Some(jkt)) => jkt,
         };
-        let Presented { method, path, .. } = *presented;
+        let Presented { method, path, has_full_path, .. } = *presented;
         let (public, signatures) = (&*self.public, self.host_signatures());
-        let expected = dpop::Expected { token, method, path, public, wall, signatures };
+        let expected = dpop::Expected { token, method, path, has_full_path, public, wall, signatures };
         let proof = dpop::verify(presented.dpop, &expected).await?;
         if proof.jkt != *jkt {
             return Err(mismatch("the DPoP proof's key does not match the token's cnf.jkt"));
@@ -370,6 +371,16 @@ impl fmt::Debug for Bearer {
         let issuers: Vec<_> = self.issuers.iter().map(|(issuer, _)| issuer).collect();
         f.debug_struct("Bearer").field("issuers", &issuers).field("inbound", &self.inbound).finish_non_exhaustive()
     }
+}
+
+/// Returns all claims of the presented token, without verifying it. Returns `None` if there is no token.
+pub(crate) fn unverified_claims(presented: &Presented<'_>) -> Result<Option<Map<String, Value>>> {
+    let Ok((_, token)) = credential(presented.authorization)? else { return Ok(None) };
+    claims::payload(&parse_token(token)?).map(Some)
+}
+
+fn parse_token(token: &str) -> Result<Jws<'_>> {
+    Jws::parse(token).map_err(|reason| invalid(format!("the token {reason}")))
 }
 
 /// Rejects a caller whose token has expired.

@@ -45,6 +45,9 @@ pub struct Caller {
     pub client_id: Option<String>,
     /// The audience of the token: `aud`. Empty if the token has none.
     pub audience: Vec<String>,
+    /// The tenants that the caller belongs to: `tenant_id`, or the claim in `SECRETS_TENANT_CLAIM`. `None` if that is
+    /// missing or null. An empty list belongs to no tenant.
+    pub tenants: Option<Vec<String>>,
     /// The token's scopes, read from the claims listed in `SECRETS_SCOPE_CLAIMS`.
     pub scopes: BTreeSet<String>,
     /// The claims listed in `PDP_SUBJECT_CLAIMS`, which are sent to the PDP as subject properties.
@@ -118,6 +121,7 @@ impl fmt::Debug for Caller {
             .field("issuer", &self.issuer)
             .field("client_id", &self.client_id)
             .field("audience", &self.audience)
+            .field("tenants", &self.tenants)
             .field("scopes", &self.scopes)
             .field("sender_key", &self.sender_key)
             .finish_non_exhaustive()

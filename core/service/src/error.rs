@@ -129,6 +129,8 @@ codes! {
     ObligationNotSupported = "OBLIGATION_NOT_SUPPORTED", 403, "access_denied", "ask the policy administrator for a permit without this obligation";
     /// The service's clock was set back, so it can't tell new DPoP proofs from those that were used before.
     ClockSetBack = "CLOCK_SET_BACK", 503, "temporarily_unavailable", "try again later or on another instance; the operator should check this instance's clock, and restart it only if the callers' clocks weren't ahead too";
+    /// The caller belongs to another tenant than `TENANT_ID`, or nothing shows that it belongs to this one. If the issuer's `tenant_id` means something else, set `SECRETS_TENANT_CLAIM=none`.
+    TenantMismatch = "SECRET_AUTHZ_FAILED", 403, "invalid_tenant", "call the service of the caller's own tenant, or get a token for this one";
 }
 
 impl fmt::Display for Code {

@@ -118,3 +118,17 @@ pub(crate) fn cluster_index_call() -> Call<()> {
         .without_namespace()
         .unauthenticated()
 }
+
+/// `GET sys/internal/ui/mounts` in a namespace that doesn't exist. Returns `true` if the server serves it anyway, as
+/// Vault Community does; OpenBao responds with 404.
+///
+/// It is a status query, so that a gateway's error for the unknown namespace doesn't count against a node.
+pub(crate) fn unknown_namespace_call() -> Call<bool> {
+    let target = "/v1/sys/internal/ui/mounts".to_owned();
+    let call = Call::new(Method::Get, target, RetrySafety::Harmless, |spec, reply| {
+        // A gateway's login page is a 200 too.
+        let lists_mounts = || reply.parse(spec, |body| Some(body.has_path("/data/secret"))).unwrap_or(false);
+        Ok(reply.response.status() == 200 && lists_mounts())
+    });
+    call.for_node_status().in_namespace(&"baokit-probe-no-such-namespace".into())
+}

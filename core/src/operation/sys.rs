@@ -12,6 +12,7 @@ mod handle;
 mod keys;
 mod leases;
 mod mounts;
+mod namespaces;
 mod policies;
 mod raft;
 mod tokens;

@@ -24,7 +24,7 @@ from datetime import timedelta
 from os import PathLike
 from typing import Any, Final, IO, NoReturn, SupportsFloat, SupportsIndex, disjoint_base, final
 
-__all__ = ["__version__", "ApiResponse", "AppRole", "AsyncAppRole", "AsyncClient", "AsyncKept", "AsyncKeptChanges", "AsyncKv2", "AsyncRaft", "AsyncSys", "AsyncTransit", "AsyncWatch", "Client", "Kept", "KeptChanges", "Kv2", "Plaintext", "Raft", "Rotation", "Secret", "SecretValue", "Sys", "Transit", "Watch", "_Attempts", "_Checks", "_Enforcer", "_Exchange", "_Login", "_PoolCredential", "_SecretsApi", "_UsedTokens", "_classify", "_classify_setting", "_command", "_error_codes", "_is_client_certificate", "_is_own_setting", "_parse_pointer", "_parse_prefix", "_parse_ref", "_parse_uri", "_read_references", "_reject_encoded", "_setting_names", "escape", "join_uri"]
+__all__ = ["__version__", "ApiResponse", "AppRole", "AsyncAppRole", "AsyncClient", "AsyncKept", "AsyncKeptChanges", "AsyncKv2", "AsyncRaft", "AsyncSys", "AsyncTransit", "AsyncWatch", "Client", "Kept", "KeptChanges", "Kv2", "Plaintext", "Raft", "Rotation", "Secret", "SecretValue", "Sys", "Transit", "Watch", "_Attempts", "_Checks", "_Enforcer", "_Exchange", "_Login", "_PoolCredential", "_SecretsApi", "_UsedTokens", "_VerifiedCaller", "_classify", "_classify_setting", "_command", "_error_codes", "_is_client_certificate", "_is_own_setting", "_parse_pointer", "_parse_prefix", "_parse_ref", "_parse_uri", "_read_references", "_reject_encoded", "_setting_names", "escape", "join_uri"]
 
 __version__: Final[str]
 
@@ -1633,7 +1633,7 @@ class _Enforcer:
         With `limits_mounts`, a URI must also pass `TENANT_ALLOWED_MOUNTS`, if `env` has it. With `uses_stderr`,
         audit events that no handler takes go to standard error.
         """
-    def authorize(self, /, uris: SupportsGetItem[int, str], purpose: str, state: Any) -> Coroutine[Any, Any, list[dict[str, Any]]]:
+    def authorize(self, /, uris: SupportsGetItem[int, str], purpose: str, caller: Any) -> Coroutine[Any, Any, list[dict[str, Any]]]:
         """
         Returns an authorization decision for each URI.
         """
@@ -1652,11 +1652,11 @@ class _Enforcer:
         """
         Returns the exception for a policy's denial of `uri`.
         """
-    def read(self, /, uri: str, state: Any, shares_cache: bool) -> Coroutine[Any, Any, SecretValue]:
+    def read(self, /, uri: str, caller: Any, shares_cache: bool) -> Coroutine[Any, Any, SecretValue]:
         """
         Reads a secret or one key of it. With `shares_cache`, all permitted callers share the client's cache entries.
         """
-    def rotate(self, /, uri: str, value: Value, state: Any) -> Coroutine[Any, Any, dict[str, Any]]:
+    def rotate(self, /, uri: str, value: Value, caller: Any) -> Coroutine[Any, Any, dict[str, Any]]:
         """
         Replaces a secret or one key of it.
         """
@@ -1742,9 +1742,17 @@ class _SecretsApi:
     The routes of the Secrets API.
     """
     def __new__(cls, /, enforcer: _Enforcer) -> _SecretsApi: ...
-    def begin(self, /, method: str, path: str, query: bytes, headers: SupportsGetItem[int, tuple[SupportsGetItem[int, SupportsIndex], SupportsGetItem[int, SupportsIndex]]], peer: str) -> _Exchange:
+    def authenticate(self, /, method: str, path: str, headers: SupportsGetItem[int, tuple[SupportsGetItem[int, SupportsIndex], SupportsGetItem[int, SupportsIndex]]], peer: str) -> Any:
         """
-        Starts a request. `path` is percent-encoded, and `peer` is the client's IP address.
+        Authenticates a request to the application's own route, whose full external `path` is percent-encoded.
+
+        Returns the caller, or None if there is no token and none is needed. For a rejection, it returns the status, the
+        headers and the body.
+        """
+    def begin(self, /, method: str, path: str, query: bytes, headers: SupportsGetItem[int, tuple[SupportsGetItem[int, SupportsIndex], SupportsGetItem[int, SupportsIndex]]], peer: str, verified: _VerifiedCaller | None) -> _Exchange:
+        """
+        Starts a request. `path` is percent-encoded, and `peer` is the client's IP address. `verified` is the result of
+        `authenticate` for this request, if that was called.
         """
     def finished(self, /) -> Coroutine[Any, Any, None]:
         """
@@ -1757,6 +1765,12 @@ class _UsedTokens:
     The single-use tokens that the enforcers of a process have accepted.
     """
     def __new__(cls, /) -> _UsedTokens: ...
+
+@final
+class _VerifiedCaller:
+    """
+    The result of `SecretsApi.authenticate` for one request.
+    """
 
 def _classify(text: str) -> tuple[str, str | None]:
     """

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use baokit_service::api::LogHint;
 use baokit_service::audit::Subscription;
+use baokit_service::enforcer::VerifiedCaller;
 use baokit_service::{Caller, Code, api};
 use bytes::Bytes;
 use http::request::Parts;
@@ -23,6 +24,7 @@ pub(crate) fn request(parts: &Parts, body: Zeroizing<Vec<u8>>) -> api::Request<'
     let text = |(name, value)| Some((HeaderName::as_str(name), HeaderValue::to_str(value).ok()?));
     request.headers = parts.headers.iter().filter_map(text).collect();
     request.caller = parts.extensions.get::<Caller>().cloned();
+    request.verified = parts.extensions.get::<VerifiedCaller>().cloned();
     request.body = body;
     request
 }
@@ -45,7 +47,7 @@ pub(crate) fn response<B>(
             tracing::debug!(target: TARGET, %error, "request failure details");
         }
         // These callers have a valid token, so anonymous clients can't flood the log.
-        Some(error) if matches!(error.code(), Code::AudienceMismatch | Code::ScopeMissing) => {
+        Some(error) if matches!(error.code(), Code::TenantMismatch | Code::AudienceMismatch | Code::ScopeMissing) => {
             tracing::info!(target: TARGET, status = reply.status, %error, "request refused");
         }
         Some(error) => tracing::debug!(target: TARGET, status = reply.status, %error, "request refused"),

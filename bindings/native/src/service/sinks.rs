@@ -203,7 +203,7 @@ impl<W: Write + Send> Sink for JsonLines<W> {
 /// | `event.name` | `event` |
 /// | `enduser.id`, `enduser.unproven` | `subject`, `subject_unproven` |
 /// | `token.issuer`, `token.client_id` | `issuer`, `client_id` |
-/// | `tenant.id` | `tenant_id` |
+/// | `tenant.id`, `enduser.tenant` | `tenant_id`, `caller_tenant` |
 /// | `secret.purpose`, `secret.effect`, `secret.ref`, `secret.salt_id` | `purpose`, `effect`, `resource_ref`, `salt_id` |
 /// | `secret.decision_id`, `secret.policy_version` | `decision_id`, `policy_version` |
 /// | `secret.version` | `kv_version`: `4`, `1,2`, or `3->4` for an update |
@@ -241,6 +241,7 @@ macro_rules! emit {
             tenant.id = $event.tenant_id.as_str(),
             enduser.id = $event.subject.as_str(),
             enduser.unproven = $event.subject_unproven.then_some(true),
+            enduser.tenant = $event.caller_tenant.as_deref(),
             token.issuer = $event.issuer.as_deref(),
             token.client_id = $event.client_id.as_deref(),
             secret.purpose = $event.purpose.as_str(),

@@ -210,6 +210,7 @@ fn event() -> Value {
     if let Value::Object(map) = &mut properties {
         let names = [
             "tenant_id",
+            "caller_tenant",
             "subject",
             "issuer",
             "client_id",

@@ -8,6 +8,7 @@ use zeroize::Zeroizing;
 
 use crate::bearer::certificate;
 use crate::caller::{Caller, Context, SenderKey};
+use crate::enforcer::VerifiedCaller;
 use crate::error::Result;
 use crate::settings::Settings;
 
@@ -31,6 +32,9 @@ pub struct Request<'a> {
     pub certificate: Option<&'a [u8]>,
     /// The caller, if the host has already authenticated it. If set, the access token is ignored.
     pub caller: Option<Caller>,
+    /// The result of [`SecretsApi::authenticate`](super::SecretsApi::authenticate) for this request and this API.
+    #[doc(hidden)]
+    pub verified: Option<VerifiedCaller>,
     /// Whether the headers were split at `, `, which may also have been part of a value.
     has_split_headers: bool,
 }

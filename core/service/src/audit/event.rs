@@ -99,6 +99,9 @@ pub struct Event {
     pub ts: String,
     /// The tenant: `TENANT_ID`.
     pub tenant_id: String,
+    /// The caller's tenants, comma-separated, if it was denied and `tenant_id` isn't among them. Otherwise absent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub caller_tenant: Option<String>,
     /// The subject of the access token, or `anonymous`.
     pub subject: String,
     /// `true` if the issuer signed the token, but the sender may not be its subject. Otherwise absent.
@@ -174,6 +177,7 @@ impl Event {
     pub(super) fn bounded(mut self) -> Self {
         let always = [&mut self.ts, &mut self.tenant_id, &mut self.subject, &mut self.salt_id];
         let known = [
+            &mut self.caller_tenant,
             &mut self.issuer,
             &mut self.client_id,
             &mut self.resource_ref,

@@ -11,7 +11,8 @@ use super::jws::Jws;
 use super::{LEEWAY, check_end, invalid, json};
 use crate::Result;
 use crate::caller::Caller;
-use crate::settings::Settings;
+use crate::policy::tenant;
+use crate::settings::{Settings, TenantClaim};
 
 /// The maximum length of a string claim, in bytes.
 const MAX_TEXT: usize = 2048;
@@ -35,14 +36,13 @@ pub(super) struct Claims {
 }
 
 impl Claims {
-    /// Parses the claims without verifying the signature. `scope_claims` names the claims that hold scopes, and
-    /// `subject_claims` names those to send to the PDP.
-    pub fn read(jws: &Jws<'_>, scope_claims: &[String], subject_claims: &[String]) -> Result<Self> {
+    /// Parses the claims without verifying the signature.
+    pub fn read(jws: &Jws<'_>, names: &ClaimNames) -> Result<Self> {
         if jws.header.contains_key("jwk") {
             return Err(invalid("the token embeds its own key (jwk), but only the issuer's keys are accepted"));
         }
         let kid = jwk::kid(&jws.header).map_err(|reason| invalid(format!("the token {reason}")))?.map(str::to_owned);
-        let claims = json::object(&jws.payload).map_err(|reason| invalid(format!("the token's payload {reason}")))?;
+        let claims = payload(jws)?;
         let kind = jws.kind().map_err(|reason| invalid(format!("the token {reason}")))?;
         let mut caller = Caller::anonymous();
         // Skip null claims, which some issuers send for an unknown client.
@@ -61,7 +61,7 @@ impl Claims {
         let (jkt, certificate) = confirmation(&claims)?;
         let subject = text(&claims, "sub")?;
         caller.subject = Some(subject.ok_or_else(|| invalid("the token has no sub"))?);
-        read_configured(&mut caller, &claims, scope_claims, subject_claims)?;
+        names.read(&mut caller, &claims)?;
         caller.token_jti = text(&claims, "jti")?;
         // Exclude the signature, because ECDSA signatures are malleable.
         caller.token_hash = Some(Sha256::digest(jws.signed()).into());
@@ -80,29 +80,52 @@ impl Claims {
 }
 
 impl Caller {
-    /// Takes the scopes and the PDP's subject claims from a token that the application has validated, exactly as the
-    /// Secrets API does. `SECRETS_SCOPE_CLAIMS` and `PDP_SUBJECT_CLAIMS` name the claims.
+    /// Takes the scopes, the tenants and the PDP's subject claims from a token that the application has validated,
+    /// exactly as the Secrets API does. `SECRETS_SCOPE_CLAIMS`, `SECRETS_TENANT_CLAIM` and `PDP_SUBJECT_CLAIMS` name the
+    /// claims.
     ///
     /// # Errors
     /// [`Code::TokenInvalid`](crate::Code::TokenInvalid) if a scope claim has the wrong type.
     pub fn read_claims(&mut self, settings: &Settings, claims: &Map<String, Value>) -> Result<()> {
-        let subject_claims = settings.pdp.as_ref().map(|pdp| pdp.subject_claims.as_slice());
-        read_configured(self, claims, &settings.scope_claims, subject_claims.unwrap_or_default())
+        ClaimNames::new(settings).read(self, claims)
     }
 }
 
-fn read_configured(
-    caller: &mut Caller,
-    claims: &Map<String, Value>,
-    scope_claims: &[String],
-    subject_claims: &[String],
-) -> Result<()> {
-    for name in scope_claims {
-        caller.scopes.extend(scopes(claims, name)?);
+/// The claims whose names are settings.
+#[derive(Default)]
+pub(super) struct ClaimNames {
+    scopes: Vec<String>,
+    tenant: TenantClaim,
+    /// The claims to send to the PDP.
+    subject: Vec<String>,
+}
+
+impl ClaimNames {
+    pub fn new(settings: &Settings) -> Self {
+        Self {
+            scopes: settings.scope_claims.clone(),
+            tenant: settings.tenant_claim.clone(),
+            subject: settings.pdp.as_ref().map(|pdp| pdp.subject_claims.clone()).unwrap_or_default(),
+        }
     }
-    let kept = subject_claims.iter().filter_map(|name| Some((name.clone(), find(claims, name)?.clone())));
-    caller.claims = kept.collect();
-    Ok(())
+
+    fn read(&self, caller: &mut Caller, claims: &Map<String, Value>) -> Result<()> {
+        for name in &self.scopes {
+            caller.scopes.extend(scopes(claims, name)?);
+        }
+        // Keep the tenants that the application has set, if the token names none.
+        if let Some(tenants) = self.tenant.name().and_then(|name| tenant::names(find(claims, name)?)) {
+            caller.tenants = Some(tenants);
+        }
+        let kept = self.subject.iter().filter_map(|name| Some((name.clone(), find(claims, name)?.clone())));
+        caller.claims = kept.collect();
+        Ok(())
+    }
+}
+
+/// Returns all claims of a token, unverified.
+pub(super) fn payload(jws: &Jws<'_>) -> Result<Map<String, Value>> {
+    json::object(&jws.payload).map_err(|reason| invalid(format!("the token's payload {reason}")))
 }
 
 /// Checks that a token whose type isn't `at+jwt` is still an access token. Keycloak, Auth0 and Entra ID use `JWT` or no

@@ -36,6 +36,8 @@ pub(super) struct Expected<'a> {
     pub token: &'a str,
     pub method: &'a str,
     pub path: &'a str,
+    /// Whether `path` includes the path of the public URL.
+    pub has_full_path: bool,
     pub public: &'a [Endpoint],
     pub wall: Duration,
     pub signatures: Option<&'a dyn Signatures>,
@@ -75,9 +77,16 @@ pub(super) async fn verify(proofs: &[&str], expected: &Expected<'_>) -> Result<U
         return Err(invalid_proof("the proof's htm is not the method of this request"));
     }
     let address = htu::of_proof(text(&claims, "htu")?);
-    let is_meant = |public| address.is_some() && htu::of_request(public, expected.path) == address;
+    let is_meant = |public: &Endpoint| {
+        let path = if expected.has_full_path { expected.path.to_owned() } else { public.join(expected.path) };
+        address.is_some() && htu::of_request(public.origin(), &path) == address
+    };
     if !expected.public.iter().any(is_meant) {
-        return Err(invalid_proof("the proof's htu is not SECRETS_PUBLIC_URL followed by the path of this request"));
+        return Err(invalid_proof(if expected.has_full_path {
+            "the proof's htu is not the origin of SECRETS_PUBLIC_URL followed by the full path of this request"
+        } else {
+            "the proof's htu is not SECRETS_PUBLIC_URL followed by the path of this request"
+        }));
     }
     if text(&claims, "ath")? != encode(&Sha256::digest(expected.token)) {
         return Err(invalid_proof("the proof's ath is not the SHA-256 of the access token"));

@@ -3,11 +3,9 @@
 
 use baokit_core::config::Origin;
 
-use crate::settings::Endpoint;
-
 /// Returns the normalised URL of a request, or `None` if `path` is not a valid URL path.
-pub(super) fn of_request(public: &Endpoint, path: &str) -> Option<String> {
-    Some(format!("{}{}", public.origin(), normalized(&public.join(without_query(path)))?))
+pub(super) fn of_request(origin: &Origin, path: &str) -> Option<String> {
+    Some(format!("{origin}{}", normalized(without_query(path))?))
 }
 
 /// Normalises a proof's `htu`. Returns `None` unless it is an HTTP or HTTPS URL.
@@ -70,11 +68,12 @@ fn hex(digit: u8) -> Option<u8> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::settings::Endpoint;
 
     #[test]
     fn equivalent_urls_compare_equal() {
         let public = Endpoint::parse("https://api.example/crud/").unwrap();
-        let expected = of_request(&public, "/api/secrets~x?uri=a#b").unwrap();
+        let expected = of_request(public.origin(), &public.join("/api/secrets~x?uri=a#b")).unwrap();
         assert_eq!(expected, "https://api.example:443/crud/api/secrets~x");
         for same in [
             "https://api.example/crud/api/secrets~x",

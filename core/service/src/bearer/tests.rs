@@ -44,7 +44,15 @@ fn at_resource(path: &str, token: &str, wall: u64) -> Result<UsedProof> {
     let wall = Duration::from_secs(wall);
     run(verify(
         &[AT_RESOURCE],
-        &Expected { token, method: "GET", path, public: std::slice::from_ref(&public), wall, signatures: None },
+        &Expected {
+            token,
+            method: "GET",
+            path,
+            has_full_path: false,
+            public: std::slice::from_ref(&public),
+            wall,
+            signatures: None,
+        },
     ))
 }
 
@@ -76,6 +84,7 @@ fn rfc_9449_token_endpoint_proof_is_rejected_without_ath() {
     let expected = Expected {
         token: TOKEN,
         method: "POST",
+        has_full_path: false,
         path: "/token",
         public: std::slice::from_ref(&public),
         wall,
@@ -115,7 +124,7 @@ fn rfc_8705_claims_parse() {
         "cnf": {"x5t#S256": "bwcK0esc3ACC3DB2Y5_lESsXE8o9ltc05O89jdN-dg2"},
     });
     let text = format!("{}.{}.AAAA", encode(br#"{"alg":"ES256"}"#), encode(payload.to_string().as_bytes()));
-    let claims = Claims::read(&Jws::parse(&text).unwrap(), &[], &[]).unwrap();
+    let claims = Claims::read(&Jws::parse(&text).unwrap(), &Default::default()).unwrap();
     assert_eq!(claims.certificate.as_deref(), Some("bwcK0esc3ACC3DB2Y5_lESsXE8o9ltc05O89jdN-dg2"));
     assert!(claims.check_time(Duration::from_secs(1_493_722_800)).is_ok());
     assert_eq!(claims.check_time(Duration::from_secs(1_493_726_460)).unwrap_err().code(), Code::TokenExpired);
@@ -135,7 +144,7 @@ fn small_order_ed25519_key_is_rejected() {
 #[test]
 fn cache_is_bounded_and_keeps_frequently_used_tokens() {
     let text = format!("{}.{}.AAAA", encode(br#"{"alg":"ES256"}"#), encode(br#"{"exp":1,"sub":"a"}"#));
-    let claims = Arc::new(Claims::read(&Jws::parse(&text).unwrap(), &[], &[]).unwrap());
+    let claims = Arc::new(Claims::read(&Jws::parse(&text).unwrap(), &Default::default()).unwrap());
     let verified = |bytes| Verified { claims: claims.clone(), thumbprint: "t".into(), bytes };
     let hash = |number: u32| -> [u8; 32] { Sha256::digest(number.to_be_bytes()).into() };
     let kept = |cache: &Cache| {

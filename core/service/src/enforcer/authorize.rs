@@ -80,6 +80,13 @@ impl<H: Host, S: Store> Enforcer<H, S> {
             if self.check_rules(&caller, access).is_err() {
                 *decision = Evaluation::default();
             }
+            // The application accesses the secret itself, so no mount is verified on its behalf.
+            if let Some(client) = self.client_of(&access.resource)
+                && decision.0.permit
+                && self.mounts.relies_on_namespace(client)
+            {
+                Box::pin(self.mounts.require_namespaces(client)).await?;
+            }
         }
         Ok((caller, decisions))
     }

@@ -4,7 +4,7 @@ use baokit_core::Host;
 use baokit_core::uri::path::Mount;
 
 use super::Enforcer;
-use super::provider::{KV2, require_engine};
+use super::mounts::{KV2, require_engine};
 use crate::caller::Caller;
 use crate::error::Result;
 use crate::policy::{Key, Question, ResourceAttributes, Store};
@@ -14,8 +14,8 @@ use crate::purpose::Purpose;
 const PROBE_TTL: std::time::Duration = std::time::Duration::from_secs(60);
 
 impl<H: Host, S: Store> Enforcer<H, S> {
-    /// Probes each dependency once: every allowed OpenBao mount, the store, the issuers and the PDP. Returns each
-    /// result with the dependency's name. Any PDP decision counts as success.
+    /// Probes each dependency once: every allowed OpenBao mount, a tenant's namespace, the store, the issuers and
+    /// the PDP. Returns each result with the dependency's name. Any PDP decision counts as success.
     /// [`verify_rules`](Self::verify_rules) checks the rules.
     pub async fn check(&self) -> Vec<(String, Result<()>)> {
         let mut responses = Vec::new();
@@ -34,6 +34,10 @@ impl<H: Host, S: Store> Enforcer<H, S> {
                 let response = require_engine(client, path, engine).await;
                 responses
                     .push((format!("{}, mount {mount}", client.settings().provider()), response.map_err(Into::into)));
+            }
+            if self.mounts.relies_on_namespace(client) {
+                let name = format!("{}, namespaces", client.settings().provider());
+                responses.push((name, self.mounts.require_namespaces(client).await));
             }
         }
         let (now, key) = (self.host.now(), Key::of("check", &[]));

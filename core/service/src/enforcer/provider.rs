@@ -1,15 +1,14 @@
 //! Dispatches a permitted operation to OpenBao, after verifying the mount's engine once, or to a host strategy. If
 //! there is a fallback, an unreachable provider is abandoned early.
 
-use std::collections::BTreeSet;
 use std::pin::{Pin, pin};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use baokit_core::uri::Provider;
 use baokit_core::{Client, Code as CoreCode, Error as CoreError, Family, Host, within};
-use serde_json::Value;
 
+use super::mounts::KV2;
 use super::{Access, Enforcer, Permit, readiness};
 use crate::caller::Caller;
 use crate::engines;
@@ -25,48 +24,6 @@ use crate::strategy;
 
 /// How long to wait for a provider before checking its health, if there is a fallback.
 const FALLBACK_DELAY: Duration = Duration::from_secs(2);
-
-/// The KV engine's name in errors. Other engines use their OpenBao type name.
-pub(super) const KV2: &str = "KVv2";
-
-/// The mounts whose engine type has been verified.
-#[derive(Default)]
-pub(super) struct Mounts(Mutex<BTreeSet<(Provider, String, String)>>);
-
-impl Mounts {
-    /// Checks that `mount` uses `engine`. A successful check is cached for the lifetime of the enforcer.
-    ///
-    /// The check also passes if the token may not look up the mount. Such a token usually has no access below the mount
-    /// either; if it does, a request to a KVv1 mount fails later.
-    pub async fn verify<H: Host>(&self, client: &Client<H>, mount: &str, engine: &str) -> Result<()> {
-        let seen = (client.settings().provider(), mount.to_owned(), engine.to_owned());
-        if self.0.lock().unwrap_or_else(PoisonError::into_inner).contains(&seen) {
-            return Ok(());
-        }
-        // Boxed to keep the future small once the mount is verified.
-        match Box::pin(require_engine(client, mount, engine)).await {
-            Err(error) if error.code() == CoreCode::UnsupportedEngine => {
-                return Err(error.about(format!("mount \"{mount}\"")).into());
-            }
-            Err(error) if error.code() != CoreCode::PermissionDenied => return Err(error.into()),
-            Ok(()) | Err(_) => {}
-        }
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(seen);
-        Ok(())
-    }
-}
-
-/// Looks up the mount's type in OpenBao, and fails unless it is `engine`.
-pub(super) async fn require_engine<H: Host>(client: &Client<H>, mount: &str, engine: &str) -> baokit_core::Result<()> {
-    let found = client.request("GET", &format!("sys/internal/ui/mounts/{mount}"), None).await?;
-    let is = |field, text| found.expose().pointer(field).and_then(Value::as_str) == Some(text);
-    let (kind, version) = if engine == KV2 { ("kv", Some("2")) } else { (engine, None) };
-    if is("/data/type", kind) && version.is_none_or(|version| is("/data/options/version", version)) {
-        return Ok(());
-    }
-    let error = CoreError::new(CoreCode::UnsupportedEngine).because(format!("it is not a {engine} mount"));
-    Err(error.with_advice("correct the mount's entry in TENANT_ALLOWED_MOUNTS"))
-}
 
 impl<H: Host, S: Store> Enforcer<H, S> {
     /// Executes a permitted operation at its provider, and updates the metrics if the provider is unreachable.

@@ -10,7 +10,7 @@ use crate::audit::{Effect, Event, Kind, KvVersion};
 use crate::caller::Caller;
 use crate::error::{Code, Error, Result};
 use crate::operation::Outcome;
-use crate::policy::{Basis, Store};
+use crate::policy::{Basis, Store, tenant};
 use crate::purpose::Purpose;
 use crate::resource::Resource;
 
@@ -25,6 +25,10 @@ impl Progress {
 
     pub fn identified(&self, caller: &Arc<Caller>) {
         self.lock().0.clone_from(caller);
+    }
+
+    pub fn caller(&self) -> Arc<Caller> {
+        self.lock().0.clone()
     }
 
     pub fn denied_by(&self, basis: Basis) {
@@ -154,6 +158,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         }
         let mut event = self.audit.event(kind, effect, purpose, caller, resource, self.host.now().wall);
         event.code = Some(code.as_str());
+        event.caller_tenant = tenant::foreign(&self.settings, caller.tenants.as_deref()).map(|names| names.join(","));
         event
     }
 

@@ -8,7 +8,10 @@ use baokit_core::config::table::DefaultValue::{self, Literal, Words};
 
 use self::Group::{Audit, Enforced, Pdp, Providers, Tokens};
 
-const DEFAULT_AUDIENCE: &str = "crud.secrets";
+pub(crate) const DEFAULT_AUDIENCE: &str = "crud.secrets";
+pub(super) const DEFAULT_TENANT: &str = "dev";
+/// The value of `SECRETS_TENANT_CLAIM` that ignores the claim.
+pub(super) const NO_TENANT_CLAIM: &str = "none";
 
 /// All settings of the service.
 #[rustfmt::skip]
@@ -18,7 +21,7 @@ pub const SETTINGS: &[Setting] = &[
               token")
         .default(Words("`true` if `OIDC_ISSUER` is set; otherwise the API doesn't start"))
         .implied_by("OIDC_ISSUER")
-        .switch(is_false, &["OIDC_ISSUER", "AUTH_JWKS_URL", "SECRETS_AUDIENCE"]),
+        .switch(is_false, &["OIDC_ISSUER", "AUTH_JWKS_URL", "SECRETS_AUDIENCE", "SECRETS_CLIENTS"]),
     Setting::new(&["SECRETS_ENFORCE_SCOPES"], Enforced)
         .doc("Whether the token needs the operation's scope. If so, requests without a token are rejected")
         .default(Words("`true` with authentication"))
@@ -37,6 +40,15 @@ pub const SETTINGS: &[Setting] = &[
     Setting::new(&["SECRETS_POLICY"], Enforced)
         .doc("A YAML file of access rules, or the rules as JSON. Unlisted callers are denied. An empty value is an error")
         .switch(str::is_empty, &["SECRETS_POLICY", "SECRETS_SCOPE_CLAIMS"]),
+    Setting::new(&["TENANT_ID"], Enforced)
+        .doc("The tenant, for the audit log and the PDP. Unless it is `dev`, the service serves only \
+              [this tenant's callers](access.md#tenants). With any check, an empty value is an error")
+        .default(Literal(DEFAULT_TENANT)),
+    Setting::new(&["SECRETS_TENANT_CLAIM"], Enforced)
+        .doc("The claim that names a caller's tenant, which every caller then needs: `tenant_id`, `org_id`, `tid`. \
+              Requires `TENANT_ID`. `none` ignores `tenant_id`. An empty value is an error")
+        .default(Words("`tenant_id`, if the caller has it"))
+        .switch(|claim| claim == NO_TENANT_CLAIM, &["SECRETS_TENANT_CLAIM"]),
     Setting::new(&["ENVIRONMENT"], Enforced)
         .doc("The [kind of deployment](secrets-api.md#environments). `dev` and `test` enable aids for development. \
               Any other value means production, which is stricter than no value"),
@@ -52,11 +64,14 @@ pub const SETTINGS: &[Setting] = &[
         .doc("Allows remote issuers and PDPs without TLS")
         .default(Words("`true` if `ENVIRONMENT` is set to `dev` or `test`")),
     Setting::new(&["SECRETS_AUDIENCE"], Tokens)
-        .doc("The accepted audiences, comma-separated. A token without `aud` needs one of them as its client, or as \
-              the prefix of a scope")
+        .doc("The accepted audiences, comma-separated. A token without `aud` needs one of them as the prefix of a \
+              scope, or its client in `SECRETS_CLIENTS`")
         .default(Literal(DEFAULT_AUDIENCE))
         // A caller's audience is checked even without authentication, as when the application validates the token.
         .switch(|audience| audience == DEFAULT_AUDIENCE, &["SECRETS_AUDIENCE"]),
+    Setting::new(&["SECRETS_CLIENTS"], Tokens)
+        .doc("The clients whose tokens need no `aud`, comma-separated. Their callers count as this tenant's, unless \
+              a claim names another"),
     Setting::new(&["SECRETS_SCOPE_CLAIMS"], Tokens)
         .doc("The claims that contain scopes: `roles`, `realm_access.roles`")
         .default(Literal("scope,scp")),
@@ -88,7 +103,8 @@ pub const SETTINGS: &[Setting] = &[
         .doc("The CA file for the issuer and the PDP")
         .default(Words("the system's CAs")),
     Setting::new(&["PDP_URL"], Pdp)
-        .doc("The PDP's base URL. Enables the PDP"),
+        .doc("The PDP's base URL. Enables the PDP. An empty value is an error, unless `ENABLE_AUTHORIZATION` is \
+              `false`"),
     Setting::new(&["PDP_TOKEN"], Pdp)
         .doc("The PDP's bearer token, or a full `Authorization` value: `Basic …`. For OAuth 2.0 client credentials, \
               set `PDP_CLIENT_ID`, `PDP_CLIENT_SECRET` and `PDP_TOKEN_URL` instead"),
@@ -134,9 +150,6 @@ pub const SETTINGS: &[Setting] = &[
     Setting::new(&["AUDIT_SAMPLE_CACHE_HIT_N"], Audit)
         .doc("Logs only every Nth request that a cached permit allows")
         .default(Literal("1")),
-    Setting::new(&["TENANT_ID"], Audit)
-        .doc("The tenant ID in the audit log")
-        .default(Literal("dev")),
     Setting::new(&["FILE_MOUNT_PATH"], Providers)
         .doc("The directory for `file:` pointers")
         .default(Literal("/run/secrets")),

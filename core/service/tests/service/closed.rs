@@ -130,7 +130,7 @@ fn rule_needs_an_issuer_if_there_are_several() {
 
 #[test]
 fn token_without_audience_must_name_the_service() {
-    let service = Service::new(&[("SECRETS_AUDIENCE", "crud.secrets,phone")]);
+    let service = Service::new(&[("SECRETS_CLIENTS", "phone")]);
     service.put("app", json!({"token": "stored"}));
     for (scope, client, status) in [
         ("secrets.read", "cli", 403),
