@@ -12,9 +12,10 @@ from urllib.parse import urlencode, urlsplit
 
 from supervisor import Failure
 
-# The client that oidc-provider.mjs registers.
+# The clients that oidc-provider.mjs registers. Their tokens have the `tenant_id` acme and globex.
 CLIENT_ID = "billing"
-CLIENT_SECRET = "billing-secret"
+OTHER_TENANTS_CLIENT_ID = "globex-billing"
+CLIENT_SECRETS = {CLIENT_ID: "billing-secret", OTHER_TENANTS_CLIENT_ID: "globex-billing-secret"}
 ALL_SCOPES = "secrets.read secrets.rotate secrets.read_metadata"
 # Longer than the services' VAULT_TIMEOUT.
 TIMEOUT = 40
@@ -60,8 +61,8 @@ class Issuer:
     url: str
     http: Http
 
-    def token(self, scope: str = ALL_SCOPES) -> str:
-        form = {"grant_type": "client_credentials", "client_id": CLIENT_ID, "client_secret": CLIENT_SECRET, "scope": scope}
+    def token(self, scope: str = ALL_SCOPES, client: str = CLIENT_ID) -> str:
+        form = {"grant_type": "client_credentials", "client_id": client, "client_secret": CLIENT_SECRETS[client], "scope": scope}
         response = self.http.send(f"{self.url}/token", body=urlencode(form))
         if response.status != 200:
             raise Failure(f"the issuer responded with {response}")

@@ -112,6 +112,7 @@ def start(supervisor: Supervisor, uses_traefik: bool) -> System:
         "VAULT_MAX_CONCURRENT_OPERATIONS": "50",
         "ENVIRONMENT": "production",
         "TENANT_ID": TENANT,
+        "SECRETS_TENANT_CLAIM": "tenant_id",
         "TENANT_ALLOWED_MOUNTS": "secret",
         "TENANT_SALT": salt,
         "SECRETS_API_REQUIRE_AUTH": "true",

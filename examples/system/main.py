@@ -11,7 +11,7 @@ from pathlib import Path
 
 import build
 import components
-from api_clients import ALL_SCOPES, CLIENT_ID, CLIENT_SECRET
+from api_clients import ALL_SCOPES, CLIENT_ID, CLIENT_SECRETS
 from steps import KEY, SECRET, STEPS
 from supervisor import Failure, Supervisor, exit_on_signals, ignore_signals
 
@@ -69,11 +69,11 @@ def check(system: components.System) -> None:
 
 
 def keep(system: components.System) -> None:
-    print("start    the node that step 4 killed", flush=True)
+    print("start    the node that step 5 killed", flush=True)
     system.cluster.command("up")
     calls = CALLS.format(
         ca=shlex.quote(str(system.cluster.ca)),
-        client=f"{CLIENT_ID}:{CLIENT_SECRET}",
+        client=f"{CLIENT_ID}:{CLIENT_SECRETS[CLIENT_ID]}",
         issuer=system.issuer.url,
         scopes=ALL_SCOPES,
         crudservice=system.crudservice.url,

@@ -1,4 +1,4 @@
-"""The five steps. Each checks its results, and returns one line that describes them."""
+"""The six steps. Each checks its results, and returns one line that describes them."""
 
 import base64
 import hmac
@@ -9,14 +9,14 @@ from collections import Counter, defaultdict
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from api_clients import CLIENT_ID, Call, Response, SecretsApi
+from api_clients import OTHER_TENANTS_CLIENT_ID, Call, Response, SecretsApi
 from build import HAS_PDP
 from components import OTHER_TENANT, TENANT, System
 from supervisor import Failure
 
 SECRET = "openbao+kv2://secret/app/api"
 KEY = f"{SECRET}#token"
-# Every value starts with this, so that step 5 can search the logs for values.
+# Every value starts with this, so that step 6 can search the logs for values.
 MARKER = "s3cr3t"
 # How many rotations each service completes before the leader is killed, and again afterwards.
 ROTATIONS = 10
@@ -69,6 +69,22 @@ def denials(system: System) -> str:
             response = api.value(bearer, uri)
             expect(f"{api.name} with {case}", (response.status, response.body.get("code")), (status, code))
     return "both deny " + ", ".join(f"{case} ({status} {code})" for case, (_, _, status, code) in cases.items())
+
+
+def other_tenant(system: System) -> str:
+    # The issuer, audience and scopes are right, and the rules and the PDP permit this client. Only its tenant differs.
+    token = system.issuer.token(client=OTHER_TENANTS_CLIENT_ID)
+    for api in system.services:
+        responses = {
+            "value": api.value(token, KEY),
+            "versions": api.versions(token, SECRET),
+            "rotate": api.rotate(token, KEY, f"{MARKER}-foreign"),
+        }
+        for endpoint, (status, body) in responses.items():
+            result = (status, body.get("code"), body.get("error"))
+            expect(f"{api.name}'s {endpoint} for {OTHER_TENANT}", result, (403, "SECRET_AUTHZ_FAILED", "invalid_tenant"))
+    expect("the secret's version in OpenBao", system.cluster.as_root("secret/metadata/app/api")["current_version"], 2)
+    return f"both refuse {OTHER_TENANT}'s token for {TENANT}'s secret (403 invalid_tenant), although the rules permit its client"
 
 
 def failover(system: System) -> str:
@@ -131,6 +147,7 @@ class Writer:
 
 def audit(system: System) -> str:
     counts: Counter[str] = Counter()
+    foreign = 0
     for api in system.services:
         log = system.supervisor.log(api.name).read_text()
         if MARKER in log or any(call.token and call.token in log for call in api.calls):
@@ -145,15 +162,19 @@ def audit(system: System) -> str:
             found = [{name: event.get(name) for name in expected} for event in events[call.correlation_id]]
             expect(f"the audit events of {api.name} for {call.endpoint} of {call.uri}", found, [expected])
             counts[expected["event"]] += 1
-    return "each call has one audit event, without its secret: " + ", ".join(f"{n} {name}" for name, n in counts.items())
+            foreign += expected["caller_tenant"] == OTHER_TENANT
+    totals = ", ".join(f"{count} {name}" for name, count in counts.items())
+    return f"each call has one audit event, without its secret: {totals}; {foreign} have caller_tenant={OTHER_TENANT}"
 
 
 def expected_event(call: Call, salt: str) -> dict[str, Any]:
     status, body = call.response
     digest = hmac.digest(salt.encode(), call.uri.encode(), "sha256")
+    claims = token_claims(call.token) if call.token else {}
     event = {
         "tenant_id": TENANT,
-        "subject": CLIENT_ID if call.token else "anonymous",
+        "caller_tenant": OTHER_TENANT if claims.get("tenant_id") == OTHER_TENANT else None,
+        "subject": claims.get("sub", "anonymous"),
         "resource_ref": base64.urlsafe_b64encode(digest).decode().rstrip("="),
     }
     if status != 200:
@@ -163,4 +184,9 @@ def expected_event(call: Call, salt: str) -> dict[str, Any]:
     return event | {"event": "SECRET_PERMIT", "kv_version": body.get("version")}
 
 
-STEPS = (three_calls, worker_reads, denials, failover, audit)
+def token_claims(token: str) -> dict[str, Any]:
+    """Decodes a JWT's payload, without verifying it."""
+    return dict(json.loads(base64.urlsafe_b64decode(token.split(".")[1] + "==")))
+
+
+STEPS = (three_calls, worker_reads, denials, other_tenant, failover, audit)

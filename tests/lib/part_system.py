@@ -14,6 +14,8 @@ COMMAND = ROOT / "examples" / "system" / "run"
 TRAEFIK = "traefik=3.7.1"
 # The most that a run may take once everything is built, in seconds.
 BUILT_LIMIT = 120
+# Each of the two services refuses three calls.
+TENANT_REFUSAL = ("both refuse globex's token", "6 have caller_tenant=globex")
 
 
 def system(part: Part) -> None:
@@ -37,8 +39,10 @@ def _check(part: Part, balancer: str, programs: Path) -> str:
         env = {"PATH": f"{programs}{os.pathsep}{os.environ['PATH']}", "TMPDIR": folder}
         status, text = run([COMMAND], timeout=LIMIT, env=env)
         passed = re.findall(r"^ok (\d) ", text, re.MULTILINE)
-        is_complete = status == 0 and passed == list("12345") and f"{balancer}: https://127.0.0.1:" in text
-        part.verdict(f"five steps with {balancer}", not is_complete and f"exit status {status}: {text[-400:]}")
+        is_complete = status == 0 and passed == list("123456") and f"{balancer}: https://127.0.0.1:" in text
+        part.verdict(f"six steps with {balancer}", not is_complete and f"exit status {status}: {text[-400:]}")
+        missing = [it for it in TENANT_REFUSAL if it not in text]
+        part.verdict(f"another tenant's token is refused with {balancer}", missing and f"the output lacks {missing}")
 
         processes = output(["ps", "-axww", "-o", "command="]).splitlines()
         leftovers = [line for line in processes if folder in line] + [str(it) for it in Path(folder).glob("baokit-*")]

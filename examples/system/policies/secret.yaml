@@ -1,4 +1,5 @@
 # The PDP's policy. P is the caller, and R.id the secret's URI.
+# It permits another tenant's client on purpose, as rules.json does, so that only the tenant guard can refuse it.
 apiVersion: api.cerbos.dev/v1
 resourcePolicy:
   version: default
@@ -9,4 +10,4 @@ resourcePolicy:
       roles: ["*"]
       condition:
         match:
-          expr: P.id == "billing" && !R.id.startsWith("openbao+kv2://secret/app/admin")
+          expr: P.id in ["billing", "globex-billing"] && !R.id.startsWith("openbao+kv2://secret/app/admin")

@@ -6,9 +6,11 @@ const { default: Provider } = await import(`${packages}/oidc-provider/lib/index.
 
 const scopes = ["secrets.read", "secrets.rotate", "secrets.read_metadata"];
 const api = { scope: scopes.join(" "), audience: "crud.secrets", accessTokenFormat: "jwt", accessTokenTTL: 300 };
-const client = { client_id: "billing", client_secret: "billing-secret", grant_types: ["client_credentials"] };
+const client = { grant_types: ["client_credentials"], redirect_uris: [], response_types: [] };
+const tenantByClient = { billing: "acme", "globex-billing": "globex" };
 const provider = new Provider(`http://127.0.0.1:${port}`, {
-  clients: [{ ...client, redirect_uris: [], response_types: [] }],
+  clients: Object.keys(tenantByClient).map((id) => ({ ...client, client_id: id, client_secret: `${id}-secret` })),
+  extraTokenClaims: (_context, token) => ({ tenant_id: tenantByClient[token.clientId] }),
   scopes,
   features: {
     clientCredentials: { enabled: true },
