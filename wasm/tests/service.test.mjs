@@ -153,7 +153,8 @@ test("a token without aud needs the audience in a scope, or a listed client", as
   };
   for (const claims of [{}, { aud: [] }]) assert.equal((await read(claims)).error, "invalid_audience");
   assert.equal((await read({ scope: "crud.secrets/secrets.read" })).code, "SECRET_NOT_FOUND");
-  assert.equal((await read({}, { SECRETS_AUDIENCE: "billing" })).code, "SECRET_NOT_FOUND");
+  assert.equal((await read({}, { SECRETS_CLIENTS: "billing" })).code, "SECRET_NOT_FOUND");
+  assert.equal((await read({}, { SECRETS_AUDIENCE: "billing" })).error, "invalid_audience");
 });
 
 test("the audit endpoint needs an explicit ENVIRONMENT", async () => {

@@ -35,7 +35,7 @@ const idp = await issuer();
 const decider = await pdp();
 after(idp.stop);
 after(decider.stop);
-const AUTH = { SECRETS_API_REQUIRE_AUTH: "true", OIDC_ISSUER: idp.url, SECRETS_PUBLIC_URL: "http://localhost" };
+const AUTH = { SECRETS_API_REQUIRE_AUTH: "true", OIDC_ISSUER: idp.url, SECRETS_AUDIENCE: "crud.secrets", SECRETS_PUBLIC_URL: "http://localhost" };
 const PDP = { PDP_URL: decider.url };
 
 console.warn = () => {};
@@ -48,6 +48,8 @@ async function start(t, processEnv = {}) {
     if (!url.startsWith(`${COMMON.OPENBAO_URL}/`)) return fetch(url, init);
     const headers = new Headers(init.headers);
     const namespace = headers.get("x-vault-namespace") ?? "acme";
+    // The service probes with an invented namespace, which OpenBao doesn't find.
+    if (!(namespace in servers)) return Promise.resolve(Response.json({ errors: ["namespace not found"] }, { status: 404 }));
     headers.delete("x-vault-namespace");
     return servers[namespace].fetch(url, { ...init, headers });
   };
