@@ -111,7 +111,7 @@ def test_context_with_a_tenant_is_not_the_process(env: Env) -> None:
 
 def test_context_with_only_a_tenant_is_told_what_to_pass(env: Env) -> None:
     for variables in ({}, SCOPES, SCOPES | ORG_ID):
-        with pytest.raises(BaokitError, match="has no request; give it a request.state"):
+        with pytest.raises(BaokitError, match=r"has no request; give it a request\.state"):
             asyncio.run(VaultService(env=env | variables).get_credentials(SECRET, SimpleNamespace(tenant_id="acme")))
     assert read(env | {"TENANT_ID": "dev"}, SimpleNamespace(tenant_id="acme")) == "acme"
 
