@@ -12,7 +12,7 @@ from typing import Annotated
 import httpx2
 import pytest
 from entry_points import DENIED, LIMIT, OPEN, PUBLIC_URL, SECRET, USERS, Call, Env, outcome
-from fastapi import APIRouter, BackgroundTasks, Depends, FastAPI, HTTPException, Request, WebSocket
+from fastapi import APIRouter, BackgroundTasks, Depends, FastAPI, HTTPException, Request, Response, WebSocket
 from fastapi.responses import JSONResponse
 from fastapi.security import HTTPBearer
 from fastapi.testclient import TestClient
@@ -272,6 +272,24 @@ def test_websocket_is_authenticated(tenants: dict[str, Env], identity: IdentityS
 def test_starlette_stays_optional() -> None:
     program = "import sys; sys.modules['starlette'] = None; import baokit.asgi, baokit.crudservice"
     subprocess.run([sys.executable, "-c", program], check=True, timeout=LIMIT)
+
+
+@pytest.mark.parametrize("use", ["is_disconnected", "stream", "body"])
+def test_dependency_may_use_the_body_and_set_headers(use: str, clients: dict[str, Env], identity: IdentityServer) -> None:
+    async def dependency(request: Request, response: Response) -> None:
+        if use == "stream":
+            assert b"".join([chunk async for chunk in request.stream()])
+        else:
+            await getattr(request, use)()
+        response.set_cookie("session", "renewed")
+        response.headers["Cache-Control"] = "public"
+
+    app, router = FastAPI(dependencies=[Depends(dependency)]), APIRouter()
+    SecretsApi.from_env(clients["acme"]).add_to(router)
+    app.include_router(router)
+    response = TestClient(app).request(**Call(None, value="acme").request(identity, PUBLIC_URL))
+    assert (response.status_code, response.cookies["session"]) == (200, "renewed")
+    assert "public" not in response.headers["Cache-Control"]
 
 
 @pytest.mark.parametrize("place", ["application", "router", "include_router"])

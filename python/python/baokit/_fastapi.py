@@ -1,45 +1,73 @@
-"""Adapts an ASGI application to a FastAPI endpoint, because FastAPI runs dependencies only for its own kind of route."""
+"""Adapts an ASGI application to a FastAPI route, because FastAPI runs dependencies only for its own kind of route."""
 
-from collections.abc import Awaitable, Callable
+from collections import deque
+from collections.abc import Callable, Coroutine
+from typing import Any
 
-from starlette.requests import ClientDisconnect, Request
+from fastapi import APIRouter
+from starlette.requests import Request
 from starlette.responses import Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from ._frames import clears_frames
 
+# The key in a request's scope for the messages that its dependencies have received.
+_RECEIVED = "baokit.received"
 
-def as_endpoint(app: ASGIApp, name: str) -> Callable[[Request], Awaitable[Response]]:
-    """Returns an endpoint that lets `app` respond after the dependencies have run."""
+type _Handler = Callable[[Request], Coroutine[Any, Any, Response]]
 
-    async def endpoint(request: Request) -> Response:
-        return _Delegated(app, request)
+
+def add_route(router: APIRouter, path: str, app: ASGIApp, name: str, methods: list[str]) -> None:
+    """Adds a route that lets `app` respond after the dependencies have run."""
+
+    async def endpoint(request: Request, response: Response) -> Response:
+        return _Delegated(app, request.scope.pop(_RECEIVED), response.raw_headers)
+
+    class Route(router.route_class):  # type: ignore[name-defined, misc]
+        def get_route_handler(self) -> _Handler:
+            return _keeping_messages(super().get_route_handler())
 
     endpoint.__name__ = name
-    return endpoint
+    router.add_api_route(path, endpoint, methods=methods, include_in_schema=False, route_class_override=Route)
+
+
+def _keeping_messages(handler: _Handler) -> _Handler:
+    """Keeps the parts of the body that dependencies receive. Even `is_disconnected` consumes one."""
+
+    @clears_frames
+    async def handle(request: Request) -> Response:
+        received = request.scope[_RECEIVED] = deque[Message]()
+
+        async def receive() -> Message:
+            received.append(await request.receive())
+            return received[-1]
+
+        return await handler(Request(request.scope, receive))
+
+    return handle
 
 
 class _Delegated(Response):
-    """A response that an ASGI application produces when it is sent."""
+    """A response that an ASGI application produces when it is sent, with the headers that dependencies have set."""
 
-    def __init__(self, app: ASGIApp, request: Request) -> None:
+    def __init__(self, app: ASGIApp, received: deque[Message], headers: list[tuple[bytes, bytes]]) -> None:
         super().__init__()
-        self._app, self._request = app, request
+        self._app, self._received = app, received
+        self.raw_headers = headers
 
     @clears_frames
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        # Unlike `receive`, this repeats a body that a dependency has read, as one that checks a signature does.
-        chunks = self._request.stream()
-
         async def receive_again() -> Message:
-            try:
-                chunk = await anext(chunks, None)
-            except ClientDisconnect, RuntimeError:
-                # RuntimeError means that a dependency consumed the body without keeping it.
-                return {"type": "http.disconnect"}
-            return await receive() if chunk is None else {"type": "http.request", "body": chunk, "more_body": bool(chunk)}
+            return self._received.popleft() if self._received else await receive()
 
-        await self._app(scope, receive_again, send)
+        async def send_with_headers(message: Message) -> None:
+            if message["type"] == "http.response.start":
+                # The application's own headers win, so that no dependency can make a secret cacheable.
+                own = {name.lower() for name, _ in message["headers"]}
+                message["headers"] = [*message["headers"], *(pair for pair in self.raw_headers if pair[0] not in own)]
+            await send(message)
+
+        await self._app(scope, receive_again, send_with_headers if self.raw_headers else send)
         # FastAPI attaches the tasks that dependencies have added.
         if self.background is not None:
             await self.background()
