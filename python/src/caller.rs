@@ -56,7 +56,7 @@ pub fn explain(error: service::Error, kind: ContextKind) -> service::Error {
     let without_request = |error: service::Error, variable| {
         error.because(format!("the call has no request, and {variable} requires a caller")).with_advice(
             "pass an execution_context: the result of the API's authenticate(request), or one whose request.state has \
-             a subject and a scope",
+             a subject, a scope and a tenant_id",
         )
     };
     match (kind, error.code()) {

@@ -180,8 +180,10 @@ fn empty_variable_does_not_turn_off_a_check() {
     assert_eq!(startup_error(&[("PDP_URL", "")]).as_deref(), Some("PDP_URL"));
     assert_eq!(startup_error(&[("PDP_URL", "\"\"\r")]).as_deref(), Some("PDP_URL"));
     assert_eq!(startup_error(&[("PDP_URL", ""), NO_PDP]), None);
-    let empty_claim = [("TENANT_ID", "acme"), ("SECRETS_TENANT_CLAIM", "")];
-    assert_eq!(startup_error(&empty_claim).as_deref(), Some("SECRETS_TENANT_CLAIM"));
+    for claim in ["", "${CLAIM}", "None", "tenant_id,org_id"] {
+        let variables = [("TENANT_ID", "acme"), ("SECRETS_TENANT_CLAIM", claim)];
+        assert_eq!(startup_error(&variables).as_deref(), Some("SECRETS_TENANT_CLAIM"), "{claim}");
+    }
     let checks = [
         &[("OIDC_ISSUER", ISSUER), ("SECRETS_ENFORCE_SCOPES", "false"), ("ENVIRONMENT", "dev")][..],
         &[("SECRETS_ENFORCE_SCOPES", "true")],
