@@ -279,12 +279,13 @@ impl Error {
         self
     }
 
-    /// Attaches the transport failure that caused the error.
+    /// Attaches the response that caused `other`.
     pub(crate) fn with_response_of(mut self, other: &Self) -> Self {
         self.0.response.clone_from(&other.0.response);
         self
     }
 
+    /// Attaches the transport failure that caused the error.
     pub(crate) fn with_source(mut self, failure: Failure) -> Self {
         self.0.source = Some(failure);
         self

@@ -193,8 +193,7 @@ macro_rules! client {
             /// Replaces a value. Fails with CAS_CONFLICT if another writer changed the secret concurrently.
             ///
             /// The key or secret must exist, and keep its shape: INVALID_VALUE refuses None, a string that would become
-            /// empty or another type, and a secret that lacks one of its keys. must_exist=False checks neither. Nor
-            /// does a Secrets API, so must_exist=True fails there with NOT_SUPPORTED.
+            /// empty or another type, and a secret that lacks one of its keys. must_exist=False checks neither.
             #[pyo3(signature = (uri, value, *, must_exist = None, timeout = None))]
             fn rotate(
                 &self,
@@ -206,9 +205,8 @@ macro_rules! client {
             ) -> PyResult<$of<Change>> {
                 self.run(py, timeout, |client| async move {
                     match must_exist {
-                        Some(MustExist(true)) => client.rotate_existing(uri.0, value.0).await,
                         Some(MustExist(false)) => client.rotate_or_create(uri.0, value.0).await,
-                        None => client.rotate(uri.0, value.0).await,
+                        None | Some(MustExist(true)) => client.rotate(uri.0, value.0).await,
                     }
                 })
             }

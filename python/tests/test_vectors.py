@@ -130,6 +130,8 @@ def call(client, step):
             return client.kv2(step["mount"]).write(step["path"], step["value"], step["cas"])
         case "kv2_delete":
             return client.kv2(step["mount"]).delete(step["path"], step["versions"])
+        case "destroy" | "undelete" as name:
+            return getattr(client, name)(step["uri"], step["versions"])
         case "kv2_destroy_secret":
             return client.kv2(step["mount"]).destroy_secret(step["path"])
         case "move_all":

@@ -63,18 +63,21 @@ const LACKING: [(&str, &str, &str); 2] = [
 ];
 
 /// Methods that only hosts, the Secrets API and ha-cluster call, and the one behind each language's resolver.
-const FOR_HOSTS: [&str; 11] = [
+const FOR_HOSTS: [&str; 14] = [
     "call_engine",
     "check_copy",
     "check_login",
+    "destroy_unchecked",
     "ignores_namespaces",
     "keep_token_alive",
     "kv2_destroy_orphaned_stage",
+    "kv2_destroy_secret_unchecked",
     "kv2_destroy_without_stage",
     "kv2_write_document",
     "leader_and_close",
     "read_references",
-    "rotate_verbatim",
+    "rotate_with_checks",
+    "undelete_unchecked",
 ];
 
 /// Client methods that send no request.

@@ -116,16 +116,14 @@ impl Client {
 
     /// Replaces a value. Fails with `CAS_CONFLICT` if another writer changed the secret concurrently.
     ///
-    /// The key or secret must exist and keep its shape, unless `mustExist` is `false`. A Secrets API checks neither, and
-    /// there `mustExist: true` fails with `NOT_SUPPORTED`.
+    /// The key or secret must exist and keep its shape, unless `mustExist` is `false`.
     #[wasm_bindgen(unchecked_return_type = "Promise<Change>")]
     pub fn rotate(&self, uri: &Uri, value: &JsonArg, options: Option<RotateOptions>) -> Promise {
         let must_exist = optional_flag(options.as_deref(), "mustExist")?;
         let (uri, value) = (uri.text()?, value.secret()?);
         self.run(options, |core| async move {
             js_result(match must_exist {
-                None => core.rotate(uri, value).await,
-                Some(true) => core.rotate_existing(uri, value).await,
+                None | Some(true) => core.rotate(uri, value).await,
                 Some(false) => core.rotate_or_create(uri, value).await,
             })
         })

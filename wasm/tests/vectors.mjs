@@ -91,6 +91,8 @@ const OPERATIONS = {
   },
   kv2_delete: async (client, step) =>
     nothing(await client.kv2(step.mount).delete(step.path, { versions: step.versions })),
+  destroy: async (client, step) => nothing(await client.destroy(step.uri, step.versions)),
+  undelete: async (client, step) => nothing(await client.undelete(step.uri, step.versions)),
   kv2_destroy_secret: async (client, step) => nothing(await client.kv2(step.mount).destroySecret(step.path)),
   async move_all(client, step) {
     await client.move(step.uri, step.to, { allVersions: true });

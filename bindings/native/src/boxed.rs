@@ -37,7 +37,6 @@ boxed!(Core {
     fn write_with(uri: &'a str, value: SecretValue, options: WriteOptions) -> Result<Change>;
     fn patch_with(uri: &'a str, changes: SecretValue, options: WriteOptions) -> Result<Change>;
     fn rotate(uri: &'a str, value: SecretValue) -> Result<Change>;
-    fn rotate_existing(uri: &'a str, value: SecretValue) -> Result<Change>;
     fn rotate_or_create(uri: &'a str, value: SecretValue) -> Result<Change>;
     fn rotate_with(uri: &'a str, rotation: &'a Rotation) -> Result<Rotated>;
     fn rotation_status(prefix: &'a str) -> Result<Vec<RotationStatus>>;

@@ -209,7 +209,7 @@ impl Kv2 {
         boxed::kv2_delete_newest(&self.client, &self.mount, path).await
     }
 
-    /// Restores deleted versions. Like OpenBao, ignores versions that are live, destroyed or missing.
+    /// Restores deleted versions. Fails afterwards if one of them is missing, pruned or destroyed.
     ///
     /// Endpoint: `POST mount/undelete/path`, never retried, since a delayed request could undo a later deletion. If the
     /// response is lost, the call succeeds if a version that this client saw as deleted is live again.
@@ -259,7 +259,8 @@ impl Kv2 {
         boxed::kv2_destroy(&self.client, &self.mount, path, versions).await
     }
 
-    /// Permanently deletes a secret with all its versions and metadata. A missing secret is not an error.
+    /// Permanently deletes a secret with all its versions and metadata. A missing secret is an error only if `path` is
+    /// a folder, or exists without a leading mount, `data/` or `metadata/`.
     ///
     /// It then deletes the stage that a failed rotation may have left, if the token may. Stop any job that rotates the
     /// secret first.

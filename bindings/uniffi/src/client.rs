@@ -106,8 +106,7 @@ impl Client {
 
     /// Replaces a value. Fails with `CAS_CONFLICT` if another writer changed the secret concurrently.
     ///
-    /// The value must exist and keep its shape, unless `must_exist` is `false`. A Secrets API checks neither, and there
-    /// `true` fails with `NOT_SUPPORTED`.
+    /// The value must exist and keep its shape, unless `must_exist` is `false`.
     #[uniffi::method(default(must_exist = None, timeout = None))]
     pub async fn rotate(
         &self,
@@ -118,8 +117,7 @@ impl Client {
     ) -> Result<Change> {
         let (core, value) = (self.core(timeout), value.into_secret()?);
         let change = match must_exist {
-            None => self.run(core.rotate(uri, value)).await?,
-            Some(true) => self.run(core.rotate_existing(uri, value)).await?,
+            None | Some(true) => self.run(core.rotate(uri, value)).await?,
             Some(false) => self.run(core.rotate_or_create(uri, value)).await?,
         };
         Ok(change.into_ffi())

@@ -129,7 +129,7 @@ codes! {
     ObligationNotSupported = "OBLIGATION_NOT_SUPPORTED", 403, "access_denied", "ask the policy administrator for a permit without this obligation";
     /// The service's clock was set back, so it can't tell new DPoP proofs from those that were used before.
     ClockSetBack = "CLOCK_SET_BACK", 503, "temporarily_unavailable", "try again later or on another instance; the operator should check this instance's clock, and restart it only if the callers' clocks weren't ahead too";
-    /// The caller belongs to another tenant than `TENANT_ID`, or nothing shows that it belongs to this one. If the issuer's `tenant_id` means something else, set `SECRETS_TENANT_CLAIM=none`.
+    /// The caller belongs to another tenant than `TENANT_ID`, or nothing shows that it belongs to this one. If the issuer's `tenant_id` means something else, set `SECRETS_TENANT_CLAIM=none` and your own `SECRETS_AUDIENCE`.
     TenantMismatch = "SECRET_AUTHZ_FAILED", 403, "invalid_tenant", "call the service of the caller's own tenant, or get a token for this one";
 }
 
@@ -199,6 +199,10 @@ impl Error {
                     return format!("{code}: the operator should exempt the service's token from the control group");
                 }
                 (_, baokit_core::Code::InvalidSetting | baokit_core::Code::MissingSetting) => (None, None),
+                _ if error.known_cause() == Some(Cause::RotationChangesShape) => {
+                    let advice = "correct the value; to change the secret's keys or their types, send mustExist: false";
+                    return format!("{}; {advice}", error.without_advice());
+                }
                 // No server was contacted, so the reason only describes the request.
                 _ if error.node().is_none() => return self.to_string(),
                 (Family::Caller, _) => (error.subject(), error.reason()),

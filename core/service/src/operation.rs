@@ -25,11 +25,29 @@ pub enum Operation {
         strong: bool,
     },
     /// Writes a new version. If the URI names a key, the other keys are preserved.
-    Write(SecretValue),
+    Write {
+        /// The whole secret, or the value of the URI's key.
+        value: SecretValue,
+        /// The version that must be the newest (check-and-set). 0 means never written.
+        cas: Option<u64>,
+    },
     /// Merges a value into the newest version, or into the key that the URI names (RFC 7396).
-    Patch(SecretValue),
+    Patch {
+        /// The value to merge.
+        changes: SecretValue,
+        /// The version that must be the newest.
+        cas: Option<u64>,
+    },
     /// Writes a new version, but fails if the secret is modified concurrently.
-    Rotate(SecretValue),
+    Rotate {
+        /// The whole secret, or the value of the URI's key.
+        value: SecretValue,
+        /// With `None`, a missing value is inserted, and an existing one must keep its shape. With `true`, it must also
+        /// exist. `false` checks neither. Only KVv2 secrets are checked.
+        must_exist: Option<bool>,
+        /// Whether an existing value may become null.
+        allows_null: bool,
+    },
     /// Deletes the newest version, or the one that the URI names.
     Delete,
     /// Destroys the secret, with all versions and the metadata.
@@ -54,10 +72,6 @@ pub enum Operation {
     Search(String, Window),
     /// Calls a non-KV secrets engine with the given request fields.
     Engine(&'static EngineOperation, SecretValue),
-    /// Like `Write`, but only if the newest version is the given one (check-and-set). 0 means never written.
-    WriteIfVersion(SecretValue, u64),
-    /// Like `Patch`, but only if the newest version is the given one.
-    PatchIfVersion(SecretValue, u64),
 }
 
 /// Pagination parameters.
@@ -84,9 +98,9 @@ impl Operation {
     const fn name_and_purpose(&self) -> (&'static str, Purpose) {
         match self {
             Self::Read | Self::ReadAtLeast { .. } => ("read", Purpose::Execute),
-            Self::Write(_) | Self::WriteIfVersion(..) => ("write", Purpose::Write),
-            Self::Patch(_) | Self::PatchIfVersion(..) => ("patch", Purpose::Write),
-            Self::Rotate(_) => ("rotate", Purpose::Rotate),
+            Self::Write { .. } => ("write", Purpose::Write),
+            Self::Patch { .. } => ("patch", Purpose::Write),
+            Self::Rotate { .. } => ("rotate", Purpose::Rotate),
             Self::Delete => ("delete", Purpose::Delete),
             Self::DestroyAll => ("destroy_all", Purpose::DestroyVersions),
             Self::Undelete(_) => ("undelete", Purpose::Undelete),
@@ -127,20 +141,19 @@ impl Operation {
         }
     }
 
-    /// Returns the version that the caller requires to be the newest.
-    pub(crate) fn cas(&self) -> Option<u64> {
+    /// Returns the value that the operation stores in place of the old one.
+    pub(crate) fn value(&self) -> Option<&SecretValue> {
         match self {
-            Self::WriteIfVersion(_, version) | Self::PatchIfVersion(_, version) => Some(*version),
+            Self::Write { value, .. } | Self::Rotate { value, .. } => Some(value),
             _ => None,
         }
     }
 
     /// Returns the value that the operation would store in a missing secret, if it can create one.
     pub(crate) fn first_value(&self) -> Option<&SecretValue> {
-        match self {
-            Self::Write(value) | Self::WriteIfVersion(value, 0) | Self::Rotate(value) => Some(value),
-            _ => None,
-        }
+        let needs_secret =
+            matches!(self, Self::Write { cas: Some(1..), .. } | Self::Rotate { must_exist: Some(true), .. });
+        self.value().filter(|_| !needs_secret)
     }
 
     /// Returns the versions that the operation explicitly targets.

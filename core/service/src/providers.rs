@@ -10,7 +10,7 @@ use std::fmt;
 use std::future::ready;
 use std::sync::Arc;
 
-use baokit_core::SecretValue;
+use baokit_core::{Created, SecretValue};
 use serde::Serialize;
 
 pub use self::allowed_files::AllowedFiles;
@@ -57,13 +57,20 @@ pub struct Changed {
     pub old_version: Option<u64>,
     /// The new version, or `None` if the provider has no versions.
     pub new_version: Option<u64>,
+    /// What the change created, if there was no value to replace and the provider knows that.
+    pub created: Option<Created>,
 }
 
 impl Changed {
     /// Creates a change from `old_version` to `new_version`.
     #[must_use]
     pub fn new(old_version: Option<u64>, new_version: Option<u64>) -> Self {
-        Self { old_version, new_version }
+        Self { old_version, new_version, created: None }
+    }
+
+    /// Converts a change of a KVv2 secret, whose old version is 0 if there was none.
+    pub(crate) fn of_kv2(old: u64, new: u64, created: Option<Created>) -> Self {
+        Self { created, ..Self::new((old > 0).then_some(old), Some(new)) }
     }
 }
 

@@ -32,8 +32,11 @@ async fn dispatch(strategy: &dyn Strategy, resource: &Resource, operation: Opera
         // Only reads pass the version to the strategy. Other operations would silently act on the latest version.
         return Err(CoreError::new(CoreCode::VersionNotAllowed).about(resource.as_str().to_owned()).into());
     }
-    let takes_fragment =
-        is_read || operation.cas().is_some() || matches!(operation, Operation::Write(_) | Operation::Rotate(_));
+    let takes_fragment = is_read
+        || matches!(
+            operation,
+            Operation::Write { .. } | Operation::Rotate { .. } | Operation::Patch { cas: Some(_), .. }
+        );
     if resource.has_fragment() && !takes_fragment {
         // Reject the fragment, since a strategy that ignored it could delete the whole secret instead of one key.
         return Err(CoreError::new(CoreCode::FragmentNotAllowed).about(resource.as_str().to_owned()).into());
@@ -53,12 +56,13 @@ async fn dispatch(strategy: &dyn Strategy, resource: &Resource, operation: Opera
                 _ => Outcome::Value(found),
             }
         }
-        Operation::Patch(_) => return Err(Error::new(Code::OperationNotSupported)),
-        Operation::WriteIfVersion(..) | Operation::PatchIfVersion(..) => {
+        Operation::Write { cas: Some(_), .. } | Operation::Patch { cas: Some(_), .. } => {
             return Err(Error::new(Code::OperationNotSupported).because("only KVv2 secrets support cas"));
         }
-        Operation::Write(value) => Outcome::Changed(strategy.write(reference, value).await?),
-        Operation::Rotate(value) => Outcome::Changed(strategy.rotate(reference, value).await?),
+        Operation::Patch { .. } => return Err(Error::new(Code::OperationNotSupported)),
+        Operation::Write { value, .. } => Outcome::Changed(strategy.write(reference, value).await?),
+        // Clients always send `must_exist`, so refusing it would refuse every rotation of these providers.
+        Operation::Rotate { value, .. } => Outcome::Changed(strategy.rotate(reference, value).await?),
         Operation::Delete => Outcome::done(strategy.delete(reference).await)?,
         Operation::DestroyAll => Outcome::done(strategy.destroy(reference).await)?,
         Operation::Undelete(versions) => Outcome::done(strategy.undelete(reference, &versions).await)?,

@@ -16,6 +16,7 @@ use super::object::Object;
 use super::{Call, Parser, RequestSpec, RetrySafety, ServerResponse};
 use crate::error::{Code, Error, Result};
 use crate::http::{Header, Method};
+use crate::operation::Change;
 use crate::secret::{Secret, SecretValue, json_object};
 pub(crate) use errors::parse_error;
 
@@ -100,20 +101,28 @@ pub(crate) fn read(uri: &str, min_version: u64, strong: bool) -> Call<Secret> {
 pub(crate) type OldAndNewVersion = (u64, u64);
 
 fn parse_versions(spec: &RequestSpec, response: ServerResponse) -> Result<OldAndNewVersion> {
-    parse_body(spec, response, |response| {
-        let old = if response.is_null("old_version") { 0 } else { response.get("old_version")? };
-        Some((old, response.get("new_version")?))
-    })
+    parse_body(spec, response, |response| versions_of(&response))
+}
+
+fn versions_of(response: &Object) -> Option<OldAndNewVersion> {
+    let old = if response.is_null("old_version") { 0 } else { response.get("old_version")? };
+    Some((old, response.get("new_version")?))
 }
 
 /// `POST /api/secrets` or a subpath: writes, merges or rotates a value. A retry could create a second version, or with
 /// `cas` report its own first attempt as a conflict.
 ///
-/// `cas` is a body field because a service that doesn't support it rejects the field, but would ignore a header.
-pub(crate) fn write(endpoint: &str, uri: &str, value: Value, cas: Option<u64>) -> Result<Call<OldAndNewVersion>> {
+/// `condition` is `cas` or `mustExist`. These are body fields because a service that doesn't support one rejects the
+/// field, but would ignore a header.
+pub(crate) fn write(endpoint: &str, uri: &str, value: Value, condition: Option<(&str, Value)>) -> Result<Call<Change>> {
     let mut fields = vec![("uri", uri.into()), ("value", value)];
-    fields.extend(cas.map(|cas| ("cas", cas.into())));
-    post_call(endpoint, RetrySafety::Unsafe, fields, parse_versions)
+    fields.extend(condition);
+    post_call(endpoint, RetrySafety::Unsafe, fields, |spec, response| {
+        parse_body(spec, response, |response| {
+            let (old_version, new_version) = versions_of(&response)?;
+            Some(Change { old_version, new_version, created: response.get("created") })
+        })
+    })
 }
 
 /// `POST /api/secrets/copy` or `/api/secrets/move`.

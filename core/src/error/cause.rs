@@ -56,6 +56,8 @@ pub enum Cause {
     RotationInterrupted,
     /// The last rotation had steps, and this one would generate a value without them.
     RotationNeedsSteps,
+    /// A rotation would remove a key, or replace a value with null, an empty string or another type.
+    RotationChangesShape,
     /// A rotation failed, and its step `undo` succeeded.
     OldValueRestored,
     /// The destination of a copy or move has versions, and the call may not add one.
@@ -92,6 +94,7 @@ impl Cause {
         Self::SlowProbe,
         Self::RotationInterrupted,
         Self::RotationNeedsSteps,
+        Self::RotationChangesShape,
         Self::OldValueRestored,
         Self::DestinationExists,
         Self::DestinationDropsVersions,
@@ -160,6 +163,9 @@ pub(super) fn default_advice(code: Code, cause: Option<Cause>, is_for_vault: boo
         (_, Some(Cause::RotationNeedsSteps)) => {
             "rotate it with those steps; if that system is retired, remove baokit_rotation from the secret's \
              custom_metadata, and delete any stage"
+        }
+        (_, Some(Cause::RotationChangesShape)) => {
+            "correct the value; to change the secret's keys or their types, use write"
         }
         (_, Some(Cause::DestinationExists)) => "to add a version to an existing destination, set overwrite",
         (_, Some(Cause::DestinationDropsVersions)) => {

@@ -17,10 +17,11 @@ const PATH: &str = include_str!("../path.json");
 const TENANT: &str = include_str!("../tenant.json");
 const CONFIG: &str = include_str!("../config.json");
 /// The flow files: one for each topic, with its own defaults.
-const FLOWS: [(&str, &str); 12] = [
+const FLOWS: [(&str, &str); 13] = [
     ("calls", include_str!("../flows/calls.json")),
     ("cas", include_str!("../flows/cas.json")),
     ("engines", include_str!("../flows/engines.json")),
+    ("existence", include_str!("../flows/existence.json")),
     ("keep", include_str!("../flows/keep.json")),
     ("kv2", include_str!("../flows/kv2.json")),
     ("login", include_str!("../flows/login.json")),

@@ -112,8 +112,8 @@ impl Client {
     /// Replaces a value, and fails on a concurrent write, so that two rotations can't both succeed.
     ///
     /// The key or secret must exist, and keep its shape: the value can't be null, a string can't become empty or another
-    /// type, and a whole secret can't lose a key. [`Client::rotate_or_create`] checks neither, and nor does this call
-    /// through a Secrets API. Like [`Client::write`], it rejects `[redacted]`.
+    /// type, and a whole secret can't lose a key. [`Client::rotate_or_create`] checks neither.
+    /// Like [`Client::write`], it rejects `[redacted]`.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -231,12 +231,11 @@ impl Client {
         boxed::read_many(self.core(), &uris).await
     }
 
-    /// Replaces a value like [`Client::rotate`], and never skips its checks: through a Secrets API, which has none, it
-    /// fails with [`NotSupported`](crate::Code::NotSupported).
+    /// The same as [`Client::rotate`].
     ///
     /// See [`baokit_core::Client::rotate_existing`] for an example and the errors.
     pub async fn rotate_existing(&self, uri: impl AsRef<str>, value: impl Into<SecretValue>) -> Result<Change> {
-        boxed::rotate_existing(self.core(), uri.as_ref(), value.into()).await
+        self.rotate(uri, value).await
     }
 
     /// Replaces a value like [`Client::rotate`], but creates a missing key or secret, and accepts any shape.

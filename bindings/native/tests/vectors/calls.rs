@@ -35,6 +35,7 @@ pub(crate) async fn call(client: &Client, step: &Value) -> Result<Value> {
     let kv2 = || client.kv2(text(step, "mount"));
     let path = || text(step, "path");
     let value = || SecretValue::from(&step["value"]);
+    let numbers = || serde_json::from_value::<Vec<u64>>(step["versions"].clone()).unwrap();
     let options = WriteOptions::new().cas(step["cas"].as_u64());
     match text(step, "op") {
         "read" if step["strong"] == true => {
@@ -69,6 +70,8 @@ pub(crate) async fn call(client: &Client, step: &Value) -> Result<Value> {
             None => kv2().delete_newest(path()).await,
         }
         .map(|()| json!({})),
+        "destroy" => client.destroy(uri(), &numbers()).await.map(|()| json!({})),
+        "undelete" => client.undelete(uri(), &numbers()).await.map(|()| json!({})),
         "kv2_destroy_secret" => kv2().destroy_secret(path()).await.map(|()| json!({})),
         "move_all" => client
             .move_with(uri(), text(step, "to"), baokit::CopyOptions::new().all_versions(true))

@@ -3,7 +3,7 @@
 use std::io::{self, IsTerminal};
 use std::time::Duration;
 
-use baokit::{Client, Code, Family, ReadOptions, SecretUri, Version};
+use baokit::{Client, Code, Family, ReadOptions, SecretUri, Versions};
 use serde_json::json;
 
 use super::folder::{self, Mode};
@@ -118,7 +118,7 @@ pub async fn delete(client: &Client, arguments: &Delete, target: Target<'_>) -> 
     }
     let parsed = parse(uri)?;
     reject_key(&parsed, "delete")?;
-    find(client, parsed.with_version(None)?.as_str(), parsed.version().map(u64::from).as_slice()).await?;
+    require_existing(client, parsed.with_version(None)?.as_str(), parsed.version().map(u64::from)).await?;
     Ok(client.delete(uri).await?)
 }
 
@@ -131,10 +131,8 @@ pub async fn undelete(client: &Client, arguments: &Undelete, target: Target<'_>)
         return folder::delete::undelete(client, &selection.uri, within, mode).await;
     }
     let (uri, versions) = &selection.split()?;
-    if let Some(destroyed) = find(client, uri, versions).await?.iter().find(|version| version.is_destroyed()) {
-        return Err(version_error(Code::VersionDestroyed, uri, destroyed.version()));
-    }
-    Ok(client.undelete(uri, versions).await?)
+    client.undelete(uri, versions).await?;
+    check_through_api(client, uri, |found| found.check_undeleted(uri, versions)).await
 }
 
 pub async fn destroy(client: &Client, arguments: &Destroy, target: Target<'_>) -> Result<()> {
@@ -150,14 +148,27 @@ pub async fn destroy(client: &Client, arguments: &Destroy, target: Target<'_>) -
     let alternative = || Error::usage("to destroy the whole secret, name no version, and add --all");
     let (uri, versions) = &selection.split().map_err(|error| error.and(alternative()))?;
     output::note(target.describe());
-    find(client, uri, versions).await?;
     if !yes && io::stdin().is_terminal() {
         let numbers: Vec<_> = versions.iter().map(u64::to_string).collect();
         if !prompt::confirm(&format!("Permanently destroy version {} of {uri}?", numbers.join(", ")))? {
             return Err(Error::new(FAILURE, "cancelled: nothing was destroyed"));
         }
     }
-    Ok(client.destroy(uri, versions).await?)
+    client.destroy(uri, versions).await?;
+    check_through_api(client, uri, |found| found.check_destroyed(uri, versions)).await
+}
+
+/// Reports a change that has missed its target, as a direct client does itself. A Secrets API reports success.
+async fn check_through_api(client: &Client, uri: &str, check: impl Fn(&Versions) -> baokit::Result<()>) -> Result<()> {
+    if !client.settings().is_via_secrets_api() {
+        return Ok(());
+    }
+    match client.versions(uri).await {
+        Ok(found) => Ok(check(&found)?),
+        Err(error) if error.code() == Code::SecretNotFound => Err(error.into()),
+        // The change was accepted, and the token may lack the scope for metadata.
+        Err(_) => Ok(()),
+    }
 }
 
 /// Fails for a `#key`. The client would advise removing it from the URI, which deletes all the other keys too.
@@ -174,23 +185,17 @@ fn reject_key(uri: &SecretUri, command: &str) -> Result<()> {
     )))
 }
 
-/// Fails if the secret or a version doesn't exist, which OpenBao would report as a success.
-///
-/// Returns the versions, or none if the token may not read the metadata.
-async fn find(client: &Client, uri: &str, numbers: &[u64]) -> Result<Vec<Version>> {
+/// Fails if the secret or the version doesn't exist, which OpenBao would report as a success. Passes if the token may
+/// not read the metadata.
+async fn require_existing(client: &Client, uri: &str, number: Option<u64>) -> Result<()> {
     // A standby may not have the newest version yet. A Secrets API doesn't offer the option.
     let options = if client.settings().is_via_secrets_api() { ReadOptions::new() } else { ReadOptions::new().strong() };
     let metadata = match client.metadata_with(uri, options).await {
-        Err(error) if error.code().family() == Family::Policy => return Ok(Vec::new()),
+        Err(error) if error.code().family() == Family::Policy => return Ok(()),
         result => result?,
     };
-    let find = |&number: &u64| {
-        let version = metadata.versions().versions().iter().find(|version| version.version() == number);
-        version.cloned().ok_or_else(|| version_error(Code::VersionNotFound, uri, number))
-    };
-    numbers.iter().map(find).collect()
-}
-
-fn version_error(code: Code, uri: &str, version: u64) -> Error {
-    baokit::Error::new(code).about(format!("{uri}?version={version}")).into()
+    match number.filter(|number| metadata.versions().versions().iter().all(|it| it.version() != *number)) {
+        Some(number) => Err(baokit::Error::new(Code::VersionNotFound).about(format!("{uri}?version={number}")).into()),
+        None => Ok(()),
+    }
 }

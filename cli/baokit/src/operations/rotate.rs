@@ -31,7 +31,7 @@ Its output is hidden, because it may contain a secret."#;
 pub struct Rotate {
     #[command(flatten)]
     pub target: write::Arguments,
-    /// Allows a missing key or secret, and a value with other keys or types. A Secrets API requires it
+    /// Allows a missing key or secret, and a value with other keys or types
     #[arg(long)]
     create: bool,
     /// Generates a random value for the key, and doesn't print it. It is the default with --apply
@@ -61,10 +61,8 @@ pub async fn execute(client: &Client, arguments: &Rotate, environment: &Environm
         if has_steps {
             return Err(Error::usage("a Secrets API can't record a rotation: for --apply, connect to OpenBao"));
         }
-        if arguments.generate || !arguments.create {
-            return Err(Error::usage(
-                "a Secrets API can't generate a value or check that one exists: supply the value, and add --create",
-            ));
+        if arguments.generate {
+            return Err(Error::usage("a Secrets API can't generate a value: supply it, or connect to OpenBao"));
         }
     }
     if !has_steps && !arguments.generate {
@@ -122,11 +120,8 @@ async fn replace(client: &Client, arguments: &Rotate) -> Result<()> {
     let write::Arguments { uri, input, format } = &arguments.target;
     let value = input.replacement(uri)?;
     let keys = members(value.expose()).map(|(key, _)| key.clone()).collect();
-    let change = if arguments.create {
-        client.rotate_or_create(uri, value).await?
-    } else {
-        client.rotate_existing(uri, value).await?
-    };
+    let change =
+        if arguments.create { client.rotate_or_create(uri, value).await? } else { client.rotate(uri, value).await? };
     report_replacement(client, uri, *format, &change, &keys).await
 }
 

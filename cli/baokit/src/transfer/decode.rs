@@ -1,12 +1,11 @@
 //! Reads and parses the input of an import. Errors name a line, and never quote a value.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::path::Path;
 
 use baokit::SecretValue;
 use baokit::doctor::dotenv::{self, Line, Problem};
-use serde::de::{self, Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
+use baokit::service::api::UniqueKeys;
 use zeroize::Zeroizing;
 
 use super::format::Format;
@@ -100,47 +99,4 @@ fn variables(text: &str, parsed: Result<Vec<Variable>, Problem>) -> Result<Input
         return Err(Error::usage("it has no variables"));
     }
     Ok(Input::Variables(variables))
-}
-
-/// Any JSON value without a repeated key. `serde_json::Value` would silently keep only the last.
-struct UniqueKeys;
-
-impl<'de> Deserialize<'de> for UniqueKeys {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(Self)
-    }
-}
-
-macro_rules! accept {
-    ($($method:ident($($type:ty)?)),*) => {
-        $(fn $method<E>(self $(, _: $type)?) -> Result<Self, E> {
-            Ok(self)
-        })*
-    };
-}
-
-impl<'de> Visitor<'de> for UniqueKeys {
-    type Value = Self;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("any value")
-    }
-
-    accept!(visit_unit(), visit_bool(bool), visit_i64(i64), visit_u64(u64), visit_f64(f64), visit_str(&str));
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Self, A::Error> {
-        while list.next_element::<Self>()?.is_some() {}
-        Ok(self)
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self, A::Error> {
-        let mut keys = BTreeSet::new();
-        while let Some(key) = map.next_key::<String>()? {
-            if !keys.insert(key) {
-                return Err(de::Error::custom("the same key twice"));
-            }
-            map.next_value::<Self>()?;
-        }
-        Ok(self)
-    }
 }

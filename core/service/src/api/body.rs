@@ -6,6 +6,7 @@ use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
+use super::UniqueKeys;
 use crate::error::{Code, Error, Result};
 use crate::operation::Operation;
 
@@ -33,6 +34,8 @@ pub(crate) struct Change {
     owner: Option<String>,
     #[serde(rename = "allowNull", default, deserialize_with = "some")]
     allow_null: Option<bool>,
+    #[serde(rename = "mustExist", default, deserialize_with = "some")]
+    must_exist: Option<bool>,
     #[serde(default, deserialize_with = "integer")]
     cas: Option<u64>,
 }
@@ -64,14 +67,15 @@ impl Change {
     ///
     /// `destroy-all` is a separate operation, so that omitting `versions` can't destroy everything by accident.
     pub fn operation(self, name: &str) -> Result<(String, Operation)> {
+        let Self { cas, must_exist, .. } = self;
+        let allows_null = self.allow_null == Some(true);
         let operation = match (name, self.op, self.value, self.versions, self.owner, self.allow_null) {
-            ("set" | "rotate", None, Some(value), None, None, allow_null) => {
-                if allow_null != Some(true) && has_null(value.expose()) {
-                    return Err(baokit_core::Error::new(baokit_core::Code::InvalidValue).because(HAS_NULL).into());
-                }
-                if name == "set" { Operation::Write(value) } else { Operation::Rotate(value) }
+            ("set" | "rotate", None, Some(value), None, None, _) if !allows_null && has_null(value.expose()) => {
+                return Err(baokit_core::Error::new(baokit_core::Code::InvalidValue).because(HAS_NULL).into());
             }
-            ("patch", None, Some(value), None, None, None) => Operation::Patch(value),
+            ("set", None, Some(value), None, None, _) => Operation::Write { value, cas },
+            ("rotate", None, Some(value), None, None, _) => Operation::Rotate { value, must_exist, allows_null },
+            ("patch", None, Some(changes), None, None, None) => Operation::Patch { changes, cas },
             ("delete", None, None, None, None, None) => Operation::Delete,
             ("undelete", None, None, Some(versions), None, None) => Operation::Undelete(versions),
             ("destroy", None, None, Some(versions), None, None) => Operation::Destroy(versions),
@@ -79,12 +83,12 @@ impl Change {
             ("owner", None, None, None, Some(owner), None) => Operation::SetOwner(owner),
             _ => return Err(Error::new(Code::InvalidRequest).because(WRONG_FIELDS)),
         };
-        let operation = match (operation, self.cas) {
-            (operation, None) => operation,
-            (Operation::Write(value), Some(cas)) => Operation::WriteIfVersion(value, cas),
-            (Operation::Patch(changes), Some(cas)) => Operation::PatchIfVersion(changes, cas),
-            (_, Some(_)) => return Err(Error::new(Code::InvalidRequest).because("only a write or patch takes cas")),
-        };
+        if cas.is_some() && !matches!(operation, Operation::Write { .. } | Operation::Patch { .. }) {
+            return Err(Error::new(Code::InvalidRequest).because("only a write or patch takes cas"));
+        }
+        if must_exist.is_some() && !matches!(operation, Operation::Rotate { .. }) {
+            return Err(Error::new(Code::InvalidRequest).because("only a rotation takes mustExist"));
+        }
         Ok((self.uri, operation))
     }
 
@@ -152,10 +156,16 @@ pub(crate) fn read<T: DeserializeOwned>(content_type: Option<&str>, body: &[u8])
         let reason = "an integer of more than 64 bits would be rounded: send it as a string";
         return Err(baokit_core::Error::new(baokit_core::Code::InvalidValue).because(reason).into());
     }
+    parse::<UniqueKeys>(body, "an object in the body has the same key twice")?;
+    parse(body, WRONG_FIELDS)
+}
+
+/// Deserialises `body`. `mismatch` is the reason to give if it is valid JSON, but no `T`.
+fn parse<T: DeserializeOwned>(body: &[u8], mismatch: &str) -> Result<T> {
     serde_json::from_slice(body).map_err(|error| {
         // Report only the position, since serde's message may quote a secret value.
         let (line, column) = (error.line(), error.column());
-        let what = if error.is_data() { WRONG_FIELDS } else { "the body is not valid JSON" };
+        let what = if error.is_data() { mismatch } else { "the body is not valid JSON" };
         Error::new(Code::InvalidRequest).because(format!("{what} (line {line}, column {column})"))
     })
 }

@@ -74,9 +74,10 @@ impl<H: Host, S: Store> SecretsApi<H, S> {
 
 fn result_of(name: &str, uri: &str, result: &Result<Outcome>) -> Value {
     match result {
-        Ok(Outcome::Changed(Changed { old_version, new_version, .. })) => {
-            json!({"op": name, "uri": uri, "status": 200, "old_version": old_version, "new_version": new_version})
-        }
+        Ok(Outcome::Changed(Changed { old_version, new_version, created })) => json!({
+            "op": name, "uri": uri, "status": 200, "old_version": old_version, "new_version": new_version,
+            "created": created,
+        }),
         Ok(outcome) => {
             let is_changed = !matches!(outcome, Outcome::Unchanged);
             json!({"op": name, "uri": uri, "status": 200, "changed": is_changed})

@@ -164,7 +164,7 @@ fn schemas() -> Value {
     if let Value::Object(schemas) = &mut schemas
         && let Some(write) = schemas.get("Write").cloned()
     {
-        schemas.insert("Rotate".to_owned(), without_cas(write));
+        schemas.insert("Rotate".to_owned(), rotate_schema(write));
     }
     for route in ROUTES.iter() {
         if let (Action::Guarded(Guarded::Engine(engine)), Value::Object(schemas)) = (&route.action, &mut schemas) {
@@ -179,9 +179,11 @@ fn schemas() -> Value {
     schemas
 }
 
-fn without_cas(mut schema: Value) -> Value {
+/// Derives the body of a rotation from that of a write.
+fn rotate_schema(mut schema: Value) -> Value {
     if let Some(Value::Object(properties)) = schema.get_mut("properties") {
         properties.remove("cas");
+        properties.insert("mustExist".to_owned(), json!({"$ref": "#/components/schemas/MustExist"}));
     }
     schema
 }

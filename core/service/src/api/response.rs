@@ -139,10 +139,11 @@ pub(crate) fn outcome(uri: &str, references: &References, outcome: &Outcome, win
             }
             Response::json(200, &Payload { uri, value: found.value.expose(), version: found.version })
         }
-        Outcome::Changed(Changed { old_version, new_version, .. }) => Response::json(
+        Outcome::Changed(Changed { old_version, new_version, created }) => Response::json(
             200,
             &json!({
-                "uri": uri, "old_version": old_version, "new_version": new_version, "resource_ref": references.of(uri),
+                "uri": uri, "old_version": old_version, "new_version": new_version, "created": created,
+                "resource_ref": references.of(uri),
             }),
         ),
         Outcome::Done => Response::json(200, &json!({"uri": uri, "changed": true})),

@@ -86,7 +86,7 @@ pub(crate) static ROUTES: [Route; 31] = {
             "rotate",
             "/api/secrets/rotate",
             Change("rotate", Purpose::Rotate),
-            "Replaces a value; fails with 409 CAS_CONFLICT if the secret is modified concurrently",
+            "Inserts a value, or replaces one of the same shape; fails with 409 CAS_CONFLICT on a concurrent change",
         ),
         get(
             "detail",

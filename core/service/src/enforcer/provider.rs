@@ -72,7 +72,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         }
         match self.strategy(resource, behalf.caller) {
             Some(provider) => {
-                if let (Some(client), Some(value)) = (self.clients.values().next(), operation.first_value())
+                if let (Some(client), Some(value)) = (self.clients.values().next(), operation.value())
                     && !behalf.is_verbatim
                 {
                     client.reject_printed_secret(&resource.as_str(), value)?;

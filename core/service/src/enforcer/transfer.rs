@@ -3,7 +3,7 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use baokit_core::Host;
+use baokit_core::{Copied, Created, Host};
 
 use super::record::{Completion, OpenEvent};
 use super::{Enforcer, Permit, Who};
@@ -13,6 +13,7 @@ use crate::error::{Code, Error, Result};
 use crate::kv2::{self, OnBehalfOf, Transfer, Transferred};
 use crate::operation::Outcome;
 use crate::policy::{self, Store};
+use crate::providers::Changed;
 use crate::purpose::Purpose;
 use crate::resource::Resource;
 
@@ -82,8 +83,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
             let completion = Completion { version: version.clone(), ..Completion::default() };
             self.record_completion(&read, Kind::Permit, completion);
         }
-        let done = copied.as_ref().map(|it| kv2::changed(it.copied.old_version, it.copied.new_version));
-        let done = done.map_err(Error::clone);
+        let done = copied.as_ref().map(|it| outcome_of(&it.copied)).map_err(Error::clone);
         write_event.end(Completion::of(&done, None));
         let ended = match (&copied, self.client_of(source)) {
             (Ok(copied), Some(client)) if moves => {
@@ -120,4 +120,9 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         let expects_new = write.decided_on.as_ref().is_some_and(|attributes| attributes.is_new);
         kv2::copy(from, source, destination, Transfer { overwrite, moves, expects_new, behalf }).await
     }
+}
+
+fn outcome_of(copied: &Copied) -> Outcome {
+    let created = (copied.old_version == 0).then_some(Created::Secret);
+    Outcome::Changed(Changed::of_kv2(copied.old_version, copied.new_version, created))
 }

@@ -53,9 +53,9 @@ async fn send<H: Host>(client: &Client<H>, uri: &SecretUri, operation: &Operatio
     let text = uri.as_str();
     Outcome::done(match operation {
         Operation::Delete => client.delete(text).await,
-        Operation::Undelete(versions) => client.undelete(text, versions).await,
-        Operation::Destroy(versions) => client.destroy(text, versions).await,
-        Operation::DestroyAll => client.kv2_destroy_secret(uri.mount_wire(), uri.path_wire()).await,
+        Operation::Undelete(versions) => client.undelete_unchecked(text, versions).await,
+        Operation::Destroy(versions) => client.destroy_unchecked(text, versions).await,
+        Operation::DestroyAll => client.kv2_destroy_secret_unchecked(uri.mount_wire(), uri.path_wire()).await,
         _ => return Err(Error::new(Code::OperationNotSupported)),
     })
 }

@@ -352,7 +352,7 @@ fn write_without_metadata_capability_succeeds_and_records_no_owner() {
     let enforcer = support::enforcer(&service.world, client, support::OPEN);
     let caller = baokit_service::Caller::anonymous();
     let mut who = baokit_service::Who::known(caller);
-    let operation = baokit_service::Operation::Write(json!({"x": 1}).into());
+    let operation = baokit_service::Operation::Write { value: json!({"x": 1}).into(), cas: None };
     let resource = enforcer.admit(&who, APP, &operation).unwrap();
     service.world.run(enforcer.run(&mut who, resource, operation)).unwrap();
     assert_eq!(custom(&service, "app"), Value::Null);

@@ -297,7 +297,7 @@ fn debug_output_contains_no_secrets() {
     (presented.authorization, presented.dpop) = (&authorization, &dpop);
     let mut who = Who::presented(presented, baokit_service::caller::Context::default());
     let enforcer = service.api.enforcer();
-    let operation = Operation::Write(json!({"token": "canary-value"}).into());
+    let operation = Operation::Write { value: json!({"token": "canary-value"}).into(), cas: None };
     let resource = enforcer.admit(&who, APP, &Operation::Read).unwrap();
     let permit = service.world.run(enforcer.permit(&mut who, Purpose::Execute, resource.clone())).unwrap();
     let mut output = format!("{presented:?} {operation:?} {resource:?} {permit:?} {:?}", who.caller());

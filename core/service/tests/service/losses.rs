@@ -28,8 +28,9 @@ fn request_body_may_look_like_a_printed_secret() {
 fn printed_secret_from_the_application_is_refused_without_a_stamp() {
     let service = Service::open();
     let enforcer = service.api.enforcer();
-    for operation in [Operation::Write, Operation::Rotate] {
-        let operation = operation(json!({"url": "app:[redacted]@db"}).into());
+    let value = || json!({"url": "app:[redacted]@db"}).into();
+    let rotation = Operation::Rotate { value: value(), must_exist: None, allows_null: false };
+    for operation in [Operation::Write { value: value(), cas: None }, rotation] {
         let mut who = Who::known(caller());
         let resource = enforcer.admit(&who, APP, &operation).unwrap();
         let error = service.world.run(enforcer.run(&mut who, resource, operation)).unwrap_err();

@@ -100,7 +100,7 @@ impl<H: Host> DirectBackend<'_, H> {
             WriteKind::Write | WriteKind::IfVersion(_) | WriteKind::Copy => {
                 self.0.begin_queued(SecretLocation::from_uri(uri)).await?
             }
-            WriteKind::Rotate | WriteKind::RotateExisting => self.0.begin_unqueued(),
+            WriteKind::Rotate(_) => self.0.begin_unqueued(),
         };
         let checked = |old: Option<&Secret>| {
             if !is_verbatim {
@@ -130,11 +130,11 @@ impl<H: Host> DirectBackend<'_, H> {
     }
 
     pub async fn undelete(&self, uri: &SecretUri, versions: &[u64]) -> Result<()> {
-        self.0.begin().undelete(SecretLocation::from_uri(uri), versions).await
+        self.0.begin().undelete_existing(SecretLocation::from_uri(uri), versions).await
     }
 
     pub async fn destroy(&self, uri: &SecretUri, versions: &[u64]) -> Result<()> {
-        self.0.begin().change_versions(SecretLocation::from_uri(uri), VersionChange::Destroy, versions, None).await
+        self.0.begin().destroy_existing(SecretLocation::from_uri(uri), versions).await
     }
 
     pub async fn metadata(&self, uri: &SecretUri, options: ReadOptions) -> Result<Metadata> {

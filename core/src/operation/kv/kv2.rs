@@ -112,7 +112,7 @@ impl<H: Host> Client<H> {
             let mount = Mount::parse(mount)?;
             let path = SecretPath::parse(path)?;
             check_nonempty_versions(versions)?;
-            self.begin().undelete(SecretLocation::new(&mount, &path), versions).await
+            self.begin().undelete_existing(SecretLocation::new(&mount, &path), versions).await
         };
         self.span("kv2.undelete", "").run(work).await
     }
@@ -123,9 +123,7 @@ impl<H: Host> Client<H> {
             let mount = Mount::parse(mount)?;
             let path = SecretPath::parse(path)?;
             check_nonempty_versions(versions)?;
-            self.begin()
-                .change_versions(SecretLocation::new(&mount, &path), VersionChange::Destroy, versions, None)
-                .await
+            self.begin().destroy_existing(SecretLocation::new(&mount, &path), versions).await
         };
         self.span("kv2.destroy", "").run(work).await
     }
@@ -196,15 +194,13 @@ impl<H: Host> Client<H> {
 
     /// Permanently deletes a secret with all its versions and metadata, and then the stage that a failed rotation may
     /// have left, unless that is denied. Endpoints: `DELETE mount/metadata/path`, and the same for `path.baokit-stage`.
+    ///
+    /// A missing secret is an error only if `path` is a folder, or exists without a leading mount, `data/` or `metadata/`.
     pub async fn kv2_destroy_secret(&self, mount: &str, path: &str) -> Result<()> {
         let work = async {
             let mount = Mount::parse(mount)?;
             let path = SecretPath::parse(path)?;
-            let at = SecretLocation::new(&mount, &path);
-            let operation = self.begin();
-            // The secret goes first: while it exists, the stage may have the only value that its target accepts.
-            operation.destroy_secret(at).await?;
-            Box::pin(operation.destroy_stage(at)).await
+            self.begin().destroy_existing_secret(&mount, &path).await
         };
         self.span("kv2.destroy_secret", "").run(work).await
     }

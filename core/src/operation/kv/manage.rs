@@ -81,7 +81,10 @@ impl<H: Host> Client<H> {
         self.span("patch", uri).run(work).await
     }
 
-    /// Restores deleted versions of a secret. As in OpenBao, versions that are live, destroyed or missing are ignored.
+    /// Restores deleted versions of a secret. A live version stays as it is.
+    ///
+    /// It then reads the metadata, and fails if the secret is missing, or a version is missing, pruned or destroyed. If
+    /// that read fails, the call succeeds. Through a Secrets API, nothing is read.
     ///
     /// Endpoint: `POST mount/undelete/path`. It is never retried, because a delayed request could undo a later
     /// deletion. If the response is lost, the call still succeeds if all the versions are live and this client had
@@ -102,6 +105,8 @@ impl<H: Host> Client<H> {
     /// ```
     ///
     /// # Errors
+    /// [`SecretNotFound`](crate::Code::SecretNotFound), [`VersionNotFound`](crate::Code::VersionNotFound) or
+    /// [`VersionDestroyed`](crate::Code::VersionDestroyed), after the other versions were changed;
     /// [`InvalidVersion`](crate::Code::InvalidVersion) if `versions` is empty;
     /// [`FragmentNotAllowed`](crate::Code::FragmentNotAllowed);
     /// [`VersionNotAllowed`](crate::Code::VersionNotAllowed) if the URI pins a version (use `versions`);
@@ -116,7 +121,10 @@ impl<H: Host> Client<H> {
         self.span("undelete", uri).run(work).await
     }
 
-    /// Permanently destroys the data of versions. As in OpenBao, missing versions are ignored.
+    /// Permanently destroys the data of versions.
+    ///
+    /// It then reads the metadata, and fails if the secret is missing, or a version was never written. A pruned or
+    /// destroyed version is no error, and neither is a failure of that read. Through a Secrets API, nothing is read.
     ///
     /// Endpoint: `POST mount/destroy/path`. It is idempotent, so it is retried if the response is lost.
     ///

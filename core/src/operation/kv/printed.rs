@@ -23,12 +23,14 @@ const MASKS: [Mask; 2] = [
     Mask {
         matches: |leaf| leaf.as_str().is_some_and(|text| text.contains(PLACEHOLDER)),
         reason: "contains [redacted], which a secret prints as",
-        advice: "expose the secret before you put it into a string or into JSON",
+        advice: "expose the secret before you put it into a string or into JSON; if the value really has that text, \
+                 store it with the command `baokit write`",
     },
     Mask {
         matches: |leaf| leaf.as_str() == Some("**********"),
         reason: "is **********, which a masked secret such as pydantic's SecretStr prints as",
-        advice: "pass the real value, or the model itself instead of its JSON form",
+        advice: "pass the real value, or the model itself instead of its JSON form; if this is the real value, store \
+                 it with the command `baokit write`",
     },
 ];
 

@@ -6,7 +6,7 @@
 use super::change::nest_under_fragment;
 use super::review::Review;
 use super::write::WriteKind;
-use super::{Change, Copied, CopyOptions, Created, Operation, ReadOptions, Search, WriteOptions};
+use super::{Change, Copied, CopyOptions, Operation, ReadOptions, Search, WriteOptions};
 use crate::call::kv2::SecretLocation;
 use crate::call::metadata::Metadata;
 use crate::call::{Call, Observation, secrets_api as api};
@@ -24,6 +24,22 @@ pub(crate) struct SecretsApiBackend<'a, H>(pub Operation<'a, H>);
 pub(crate) fn unsupported_by_api_error(what: &str) -> Error {
     let reason = "the Secrets API doesn't offer this: use a client that connects to OpenBao directly";
     Error::new(Code::NotSupported).about(what.to_owned()).because(reason)
+}
+
+/// Adds the advice that a direct client gives for the service's checks of a rotation.
+fn explain_rejected_rotation(error: Error) -> Error {
+    match error.code() {
+        Code::InvalidValue => {
+            let reason = "the Secrets API refused the value, which may have another shape than the stored one";
+            error.because(reason).caused_by(Cause::RotationChangesShape)
+        }
+        Code::FragmentNotFound => error.with_advice("correct the key's name; to add a key, use write"),
+        Code::SecretNotFound => error.with_advice("check the path; to create the secret, use write"),
+        Code::RequestRejected if error.status() == Some(400) => {
+            error.with_hint("a service before 0.12 rejects every rotation of this client, so upgrade it first")
+        }
+        _ => error,
+    }
 }
 
 impl<H: Host> SecretsApiBackend<'_, H> {
@@ -69,19 +85,23 @@ impl<H: Host> SecretsApiBackend<'_, H> {
     }
 
     /// Writes, merges or rotates a value, depending on `endpoint`.
-    async fn write(&self, endpoint: &str, uri: &SecretUri, value: SecretValue, cas: Option<u64>) -> Result<Change> {
+    async fn write(&self, endpoint: &str, uri: &SecretUri, value: SecretValue, purpose: WriteKind) -> Result<Change> {
         // Nest the value under its key, or the service would treat an object value as the whole secret.
         let value = nest_under_fragment(uri, value).take();
+        let condition = match purpose {
+            WriteKind::IfVersion(cas) => Some(("cas", cas.into())),
+            WriteKind::Rotate(checks) => checks.must_exist.map(|must_exist| ("mustExist", must_exist.into())),
+            WriteKind::Write | WriteKind::Copy => None,
+        };
         let revision = self.0.with_session(|session| session.seen.revision());
-        let call = api::write(endpoint, uri.as_str(), value, cas)?;
-        let (old_version, new_version) = self.send(uri.as_str(), call).await?;
-        self.record_version(uri, new_version, revision);
-        if let Some(cas) = cas.filter(|cas| *cas != old_version) {
-            let reason = format!("the Secrets API replaced version {old_version}, although cas was {cas}");
+        let change = self.send(uri.as_str(), api::write(endpoint, uri.as_str(), value, condition)?).await?;
+        self.record_version(uri, change.new_version, revision);
+        if let Some(cas) = purpose.cas().filter(|cas| *cas != change.old_version) {
+            let reason = format!("the Secrets API replaced version {}, although cas was {cas}", change.old_version);
             let error = Error::new(Code::Indeterminate).about(uri.to_string()).because(reason);
             return Err(error.with_advice("compare the secret's versions, and check that no gateway drops cas"));
         }
-        Ok(Change { old_version, new_version, created: (old_version == 0).then_some(Created::Secret) })
+        Ok(change)
     }
 
     pub async fn change(
@@ -94,22 +114,21 @@ impl<H: Host> SecretsApiBackend<'_, H> {
         if !is_verbatim {
             self.0.client.reject_printed_secret(uri, &value)?;
         }
-        let endpoint = match purpose {
-            WriteKind::Write | WriteKind::IfVersion(_) | WriteKind::Copy => "",
-            WriteKind::Rotate => "/rotate",
-            WriteKind::RotateExisting => {
-                return Err(unsupported_by_api_error("a rotation that requires an existing value"));
-            }
-        };
-        let review = Review::of_change(purpose, uri, None, &value);
-        self.write(endpoint, uri, value, purpose.cas()).await.inspect(|_| self.0.client.report_review(uri, review))
+        if !purpose.is_rotation() {
+            return self.write("", uri, value, purpose).await;
+        }
+        let review = Review::of_rotation(uri, None, &value);
+        let change = self.write("/rotate", uri, value, purpose).await.map_err(explain_rejected_rotation)?;
+        self.0.client.report_review(uri, review);
+        self.0.client.warn_if_created(uri, change.created, change.old_version);
+        Ok(change)
     }
 
     pub async fn patch(&self, uri: &SecretUri, changes: SecretValue, options: WriteOptions) -> Result<Change> {
         if !options.is_verbatim {
             self.0.client.reject_printed_secret(uri, &changes)?;
         }
-        self.write("/patch", uri, changes, options.cas).await
+        self.write("/patch", uri, changes, options.cas.map_or(WriteKind::Write, WriteKind::IfVersion)).await
     }
 
     /// Deletes the newest version, or the one that the URI names.

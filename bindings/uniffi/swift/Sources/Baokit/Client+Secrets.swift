@@ -35,8 +35,7 @@ extension Client {
 
     /// Replaces a value. Fails with `CAS_CONFLICT` if another writer changed the secret concurrently.
     ///
-    /// The value must exist and keep its shape, unless `mustExist` is `false`. A Secrets API checks neither, and there
-    /// `true` fails with `NOT_SUPPORTED`.
+    /// The value must exist and keep its shape, unless `mustExist` is `false`.
     @discardableResult
     public func rotate(
         uri: String, value: Value, mustExist: Bool? = nil, timeout: Seconds? = nil

@@ -140,6 +140,8 @@ private suspend fun call(client: Client, engines: EngineSteps, step: JsonNode): 
         ).use { mapOf("status" to it.status, "headers" to it.headers, "value" to forJson(it.expose())) }
         "escape" -> mapOf("value" to escape(step.text("name")!!))
         "revoke_self" -> client.revokeSelf().let { emptyMap<String, Any>() }
+        "destroy" -> client.destroy(uri(), step["versions"].map { it.asText().toULong() }).let { emptyMap<String, Any>() }
+        "undelete" -> client.undelete(uri(), step["versions"].map { it.asText().toULong() }).let { emptyMap<String, Any>() }
         "kv2_destroy_secret" -> kv2().destroySecret(path()).let { emptyMap<String, Any>() }
         "move_all" -> client.move(uri(), step.text("to")!!, allVersions = true).let { emptyMap<String, Any>() }
         "kv2_versions" -> versions(kv2().versions(path()))

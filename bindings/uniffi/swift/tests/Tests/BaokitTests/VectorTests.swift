@@ -124,6 +124,8 @@ private func call(_ client: Client, _ step: Value, handles: Log<Kept>) async thr
     case "kv2_delete":
         let versions = step["versions"]
         try await kv2.delete(path: path, versions: versions == .null ? nil : versions.items.compactMap(\.number))
+    case "destroy": try await client.destroy(uri: uri, versions: step["versions"].items.compactMap(\.number))
+    case "undelete": try await client.undelete(uri: uri, versions: step["versions"].items.compactMap(\.number))
     case "kv2_destroy_secret": try await kv2.destroySecret(path: path)
     case "move_all": try await client.move(fromUri: uri, toUri: step["to"].text, allVersions: true)
     case "kv2_versions": return try describe(await kv2.versions(path: path))

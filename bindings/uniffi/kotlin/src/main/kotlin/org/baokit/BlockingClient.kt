@@ -84,8 +84,7 @@ public class BlockingClient private constructor(@get:JvmSynthetic internal val c
         blocking { Results.Change(client.patch(uri, changes, unsigned(cas, "INVALID_VERSION"), timeout)) }
 
     /**
-     * Replaces a value, or fails with `CAS_CONFLICT` after a concurrent write. The value must exist and keep its shape, except
-     * through a Secrets API, which checks neither.
+     * Replaces a value, or fails with `CAS_CONFLICT` after a concurrent write. The value must exist and keep its shape.
      */
     @Throws(BaokitException::class, InterruptedException::class)
     public fun rotate(uri: String, value: Any?): Results.Change =

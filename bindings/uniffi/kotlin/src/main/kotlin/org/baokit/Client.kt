@@ -155,8 +155,7 @@ public class Client private constructor(private val native: NativeClient, privat
     /**
      * Replaces a value. Fails with `CAS_CONFLICT` if another writer changed the secret meanwhile.
      *
-     * The value must exist and keep its shape, unless [mustExist] is `false`. A Secrets API checks neither, and there `true`
-     * fails with `NOT_SUPPORTED`.
+     * The value must exist and keep its shape, unless [mustExist] is `false`.
      */
     public suspend fun rotate(uri: String, value: Any?, mustExist: Boolean? = null, timeout: Duration? = null): Change =
         native.rotate(uriText(uri), toValue(value), mustExist, timeout)
