@@ -137,8 +137,8 @@ def check(times: list[float], logins: list[bool], events: Counter[str]) -> None:
     print(f"{logins.count(False)} of {len(logins)} logins failed")
     if len(times) < MIN_ROTATIONS or not events["leaders killed"] or not events["jobs killed in a step"]:
         raise SystemExit("there were too few rotations or kills")
-    if min(gaps) < PERIOD:
-        raise SystemExit("two rotations were closer than the period")
+    if min(gaps) < 0.99 * PERIOD:
+        raise SystemExit("two rotations were closer than 99 % of the period")
     if not logins or not all(logins):
         raise SystemExit("the consumer couldn't always log in")
     print("rotation-long: ok")

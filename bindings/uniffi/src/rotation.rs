@@ -25,7 +25,7 @@ impl Rotation {
         self.0.operation_id().to_owned()
     }
 
-    /// Returns a copy that runs only if the last rotation is at least `period` old.
+    /// Returns a copy that runs only if the last rotation has reached 99 % of `period`.
     pub fn if_older_than(&self, period: Seconds) -> Result<Self> {
         // UniFFI can only report an invalid `period` through a `Result`.
         Ok(Self(self.0.clone().if_older_than(period.0)))

@@ -27,8 +27,9 @@ class RotationSteps(Protocol):
     Use `expose()`: formatting a secret gives a placeholder. In `test`, it has a random suffix, so that a login with it fails.
 
     An optional step `create(old: Secret | None, generated: SecretValue)` returns the whole new secret, for example with the
-    other of two users. It runs under the lease, and only if the URI has no fragment and the rotation has no value. Its
-    result is stored as it is, so it must include the keys that don't change.
+    other of two users. It runs under the lease, and only if the URI has no fragment and the rotation has no value. The
+    other steps get its result alone. Once `test` has passed, a result that names only stored keys, none of them `None`,
+    gains the others, unless `must_exist` is false.
     """
 
     def apply(self, old: Secret | None, new: SecretValue, /) -> object:

@@ -133,7 +133,7 @@ async fn run_steps(
 ) -> Result<Rotated> {
     let timeout = arguments.commands.timeout.unwrap_or_else(|| client.settings().deadline());
     let client = client.timeout(timeout);
-    let steps = Steps::new(&arguments.commands, environment, timeout);
+    let steps = Steps::new(&arguments.commands, rotation, environment, timeout);
     // A signal drops the rotation, as a crash would. Failing the step instead could make a working value look wrong.
     tokio::select! {
         biased;

@@ -6,7 +6,7 @@ use std::io::{self, Write};
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
-use baokit::{Apply, ApplyError, Secret, SecretValue};
+use baokit::{Apply, ApplyError, Rotation, Secret, SecretValue};
 use serde_json::{Value, json};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout_at};
@@ -40,7 +40,7 @@ pub struct Commands {
     /// Restores the old value after a failure. Without it, the next rotation applies the same value again
     #[arg(long, value_name = "COMMAND", value_parser = script, requires = "apply")]
     undo: Option<String>,
-    /// Prints the whole new secret as a JSON object, for a URI without #key
+    /// Prints the new secret, or the keys that change, as a JSON object, for a URI without #key
     #[arg(long, value_name = "COMMAND", value_parser = script, requires = "apply", conflicts_with = "Input")]
     pub issue: Option<String>,
     /// The time for the whole rotation; --undo gets 20s more [default: the client's deadline]
@@ -72,18 +72,19 @@ type Bytes = Zeroizing<Vec<u8>>;
 
 pub struct Steps<'a> {
     commands: &'a Commands,
+    rotation: &'a Rotation,
     environment: Environment,
     deadline: Instant,
 }
 
 impl<'a> Steps<'a> {
     /// `timeout` is that of the rotation, which must start now.
-    pub fn new(commands: &'a Commands, environment: &Environment, timeout: Duration) -> Self {
+    pub fn new(commands: &'a Commands, rotation: &'a Rotation, environment: &Environment, timeout: Duration) -> Self {
         let mut environment = environment.clone();
         if !commands.keep_credentials {
             credentials::remove(&mut environment);
         }
-        Self { commands, environment, deadline: Instant::now() + timeout }
+        Self { commands, rotation, environment, deadline: Instant::now() + timeout }
     }
 
     /// Returns the output of [`Step::Issue`], and nothing for the others.
@@ -155,9 +156,9 @@ fn parse_issued(output: &[u8]) -> Result<SecretValue, ApplyError> {
 
 /// Warns of the usual results of a broken `--issue`. Unlike `write`, it doesn't suggest a rollback, because the target
 /// may no longer accept the old value.
-fn warn_of_losses(old: &Value, issued: &Value) {
+fn warn_of_losses(old: &Value, issued: &Value, keeps_other_keys: bool) {
     let keys = difference::between(old, issued);
-    if let Some(removed) = difference::counted_names(&Difference::Removed.select(&keys)) {
+    if let Some(removed) = difference::counted_names(&Difference::Removed.select(&keys)).filter(|_| !keeps_other_keys) {
         log::warn!("--issue removed {removed}: its output replaces the whole secret, so print the other keys too");
     }
     let nulls = members(issued).filter(|(key, value)| difference::has_new_null(old.get(key), value));
@@ -187,7 +188,11 @@ impl Apply for Steps<'_> {
     async fn create(&self, old: Option<&Secret>, generated: &SecretValue) -> Result<SecretValue, ApplyError> {
         let input = json!({"old": old.map(Secret::expose), "generated": generated.expose()});
         let issued = parse_issued(&self.run(Step::Issue, input).await?)?;
-        warn_of_losses(old.map_or(&Value::Null, Secret::expose), issued.expose());
+        warn_of_losses(
+            old.map_or(&Value::Null, Secret::expose),
+            issued.expose(),
+            self.rotation.is_partial(old, &issued),
+        );
         Ok(issued)
     }
 }

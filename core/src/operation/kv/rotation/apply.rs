@@ -60,8 +60,9 @@ pub trait Apply {
     /// Returns the whole new secret, for example with the other of two users, or with a key that a provider issues. It
     /// runs under the lease, and only if the URI has no `#key` and the rotation has neither a value nor `make`.
     ///
-    /// The result is stored as it is: it isn't merged with `old`, and its shape isn't checked. So return every key that
-    /// applications need, and let [`test`](Self::test) reject a wrong result.
+    /// [`apply`](Self::apply) and [`test`](Self::test) get the result alone. Its shape isn't checked, so let `test` reject
+    /// a wrong one. After that, a result that names only stored keys, none of them null, gains the secret's other keys.
+    /// Any other result, and any with [`Rotation::or_create`](crate::Rotation::or_create), replaces the whole secret.
     ///
     /// If the process stops before the result is staged, this runs again, and an issued key is orphaned. So first revoke
     /// the keys that this job has issued, except that of `old`. If `old` is missing or doesn't work, revoke nothing.

@@ -1,6 +1,7 @@
 //! The rotation record in a secret's `custom_metadata`: the intent before any change, and the outcome afterwards. The
 //! next step depends only on the record, so any process can resume an interrupted rotation.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::de::DeserializeOwned;
@@ -209,6 +210,11 @@ impl Record {
     pub fn matches_mark(&self, value: &Value) -> bool {
         self.marks.contains(&compute_mark(value))
     }
+}
+
+/// Returns the record in `custom_metadata`, unless it is missing or invalid.
+pub(super) fn parse_record(custom_metadata: &BTreeMap<String, String>) -> Option<Record> {
+    Record::parse(custom_metadata.get(RECORD_KEY)?, "").ok()
 }
 
 /// Parses the JSON object in a value of `custom_metadata`.

@@ -65,11 +65,13 @@ impl Schedule {
         })
     }
 
-    /// Returns `true` if the period has passed since `timestamp`, or if there is no period or valid timestamp.
+    /// Returns `true` if 99 % of the period has passed since `timestamp`, or if there is no period or valid timestamp.
+    ///
+    /// A stamp is slightly later than its timer's tick. Without the margin, a daily job would skip every other day.
     pub fn has_elapsed_since(&self, timestamp: &str, now: Duration) -> bool {
         self.period
             .zip(parse_exact_timestamp(timestamp))
-            .is_none_or(|(period, time)| now.saturating_sub(time) >= period)
+            .is_none_or(|(period, time)| now.saturating_sub(time) >= period.saturating_sub(period / 100))
     }
 
     /// Returns `true` if `custom` can hold the record and the stamp.

@@ -36,6 +36,8 @@ pub(super) struct Staged {
     pub creates: bool,
     /// Whether the value may be [marked](Record::marks).
     pub is_generated: bool,
+    /// Whether the value must gain the secret's other keys before it is published.
+    pub is_partial: bool,
     pub is_undone: bool,
     /// When the lease of the call that staged it expires, as in [`Record::until`].
     pub until: u64,
@@ -52,6 +54,7 @@ impl Staged {
             base: number("base"),
             creates: flag("creates"),
             is_generated: flag("generated"),
+            is_partial: flag("partial"),
             is_undone: flag("undone"),
             until: number("until").unwrap_or_default(),
         })
@@ -60,7 +63,7 @@ impl Staged {
     fn to_fields(&self) -> Map<String, Value> {
         // The server would round a large number.
         let number = |number: Option<u64>| Value::from(number.map(|number| number.to_string()));
-        json_object([
+        let mut fields = json_object([
             ("operation_id", self.op.as_str().into()),
             ("value", self.value.expose().clone()),
             ("of", number(self.of)),
@@ -69,7 +72,11 @@ impl Staged {
             ("generated", self.is_generated.into()),
             ("undone", self.is_undone.into()),
             ("until", number(Some(self.until))),
-        ])
+        ]);
+        if self.is_partial {
+            fields.insert("partial".to_owned(), true.into());
+        }
+        fields
     }
 
     /// Returns `true` if `record` is that of this value's rotation. An application may use one ID for several keys.

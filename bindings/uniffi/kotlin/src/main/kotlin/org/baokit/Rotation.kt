@@ -13,7 +13,7 @@ public class Rotation internal constructor(internal val native: NativeRotation) 
     public val operationId: String = native.operationId()
 
     /**
-     * Returns a copy that runs only if the last rotation is at least [period] old. Otherwise, its result has
+     * Returns a copy that runs only if the last rotation has reached 99 % of [period]. Otherwise, its result has
      * `oldVersion == newVersion`. In Kotlin, pass `ifOlderThan` to [Client.rotation].
      */
     @Throws(BaokitException::class)
