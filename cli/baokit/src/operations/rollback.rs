@@ -8,8 +8,9 @@ use serde_json::json;
 use super::write::wrote;
 use super::{Format, parse_whole};
 use crate::base::{Base, FOR_CHANGE, Outcome};
+use crate::difference::Difference;
 use crate::error::{Error, FAILURE, Result};
-use crate::{difference, output};
+use crate::{difference, output, shell};
 
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
@@ -42,14 +43,21 @@ pub async fn execute(client: &Client, arguments: &Arguments) -> Result<()> {
     if keys.is_empty() && base.secret.is_some() {
         return print(base.version, &format!("Version {} already has these values.", base.version));
     }
-    let changes_target = base
-        .secret
-        .as_ref()
-        .is_some_and(|newest| keys.iter().any(|(_, key)| Rotation::has_target(newest.custom_metadata(), Some(key))));
+    let mut note = format!("restored version {version} ({})", describe_keys(&keys));
+    let mut changes_target = false;
+    // A Secrets API may not use KVv2, or show its metadata.
+    if !client.settings().is_via_secrets_api() {
+        let rotations = Rotations::since(&restored, &keys);
+        rotations.require_no_steps(&uri, &restored)?;
+        note.push_str(&rotations.describe());
+        // Restoring a deleted secret replaces no value, so only a later rotation can have changed its target.
+        let has_target = |(_, key): &(_, String)| Rotation::has_target(restored.custom_metadata(), Some(key));
+        changes_target = (base.secret.is_some() || rotations.is_whole) && keys.iter().any(has_target);
+    }
     let message = match Base::replace(client, &uri, base.version, restored.into_value()).await? {
         Outcome::Written { version: new_version } => {
             print(new_version, &wrote(new_version))?;
-            output::note(format_args!("restored version {version} ({})", difference::summary(keys.iter())));
+            output::note(note);
             if changes_target {
                 warn_of_target(base.version);
             }
@@ -65,10 +73,66 @@ pub async fn execute(client: &Client, arguments: &Arguments) -> Result<()> {
     Err(Error::new(FAILURE, message))
 }
 
+/// The recorded rotations that a rollback reverts.
+struct Rotations<'a> {
+    /// The keys that the rollback changes, and that were rotated alone.
+    keys: Vec<&'a str>,
+    is_whole: bool,
+}
+
+impl<'a> Rotations<'a> {
+    fn since(restored: &Secret, changed: &'a [(Difference, String)]) -> Self {
+        let names = changed.iter().map(|(_, key)| key.as_str());
+        Self {
+            keys: names.filter(|key| Rotation::was_rotated_since(restored, Some(key))).collect(),
+            is_whole: Rotation::was_rotated_since(restored, None),
+        }
+    }
+
+    /// Fails if one of the keys has a target, which would reject its restored value.
+    fn require_no_steps(&self, uri: &SecretUri, restored: &Secret) -> Result<()> {
+        let has_steps = |key: &&str| Rotation::has_own_target(restored.custom_metadata(), key);
+        let keys: Vec<_> = self.keys.iter().copied().filter(has_steps).collect();
+        if keys.is_empty() {
+            return Ok(());
+        }
+        let version = restored.version();
+        let keys = output::printable(&keys.join(", "));
+        let mut insist = "baokit read ".to_owned();
+        shell::quote(&mut insist, &format!("{uri}?version={version}"));
+        insist.push_str(" | baokit write ");
+        shell::quote(&mut insist, uri.as_str());
+        Err(Error::usage(format!(
+            "{uri} wasn't rolled back: since version {version}, a rotation has changed {keys} in another system too, \
+             which would reject the old value; restore the other keys with `baokit patch`, or all of them anyway with \
+             `{insist}`"
+        )))
+    }
+
+    /// Returns the end of the note about the rollback, which is empty if nothing was rotated.
+    fn describe(&self) -> String {
+        let rotated: Vec<_> = self.is_whole.then_some("the whole secret").iter().chain(&self.keys).copied().collect();
+        if rotated.is_empty() { String::new() } else { format!("; rotated since then: {}", rotated.join(", ")) }
+    }
+}
+
+/// Names every key: `added a, b; changed c`.
+fn describe_keys(keys: &[(Difference, String)]) -> String {
+    let verbs = [(Difference::Added, "added"), (Difference::Changed, "changed"), (Difference::Removed, "removed")];
+    let mut groups = Vec::new();
+    for (difference, verb) in verbs {
+        let names: Vec<_> = difference.select(keys).into_iter().map(String::as_str).collect();
+        if !names.is_empty() {
+            groups.push(format!("{verb} {}", names.join(", ")));
+        }
+    }
+    if groups.is_empty() { "no keys".to_owned() } else { groups.join("; ") }
+}
+
 /// Warns that a value of `old_version` was replaced in OpenBao, but not in its target.
 fn warn_of_target(old_version: u64) {
     log::warn!(
-        "the last rotation also changed another system, which this didn't: change the value there too, or roll back to \
+        "a rotation also changed another system, which this didn't: change the value there too, or roll back to \
          version {old_version} and use `rotate --apply`"
     );
 }

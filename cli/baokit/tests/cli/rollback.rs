@@ -8,7 +8,7 @@ use std::thread;
 use serde_json::json;
 
 use crate::cluster::raft_server;
-use crate::support::{Fixture, LIVENESS, Launch};
+use crate::support::{Fixture, LIVENESS, Launch, Real};
 
 fn with_versions() -> Fixture {
     let fixture = Fixture::new();
@@ -21,7 +21,7 @@ fn with_versions() -> Fixture {
 fn rollback_writes_the_old_version_as_a_new_one() {
     let fixture = with_versions();
     let outcome = fixture.run(&["rollback", "secret/app", "1"]);
-    assert_eq!(outcome.warning("1 added, 1 changed, 1 removed"), "Wrote version 3.\n");
+    assert_eq!(outcome.warning("(added none; changed password; removed port)"), "Wrote version 3.\n");
     assert_eq!(fixture.get("app"), json!({"password": "one", "none": null}));
     assert_eq!(fixture.run(&["rollback", "secret/app", "1"]).quiet(), "Version 3 already has these values.\n");
 
@@ -62,6 +62,50 @@ fn rollback_works_with_a_narrow_token_and_through_a_secrets_api() {
     let mut command = fixture.command(&["rollback", "secret/app", "2", "--secrets-api", &url]);
     command.env("BAOKIT_ACCESS_TOKEN", "access").finish().success();
     assert_eq!(fixture.get("app")["password"], "two");
+}
+
+#[test]
+fn rollback_past_a_keys_rotation_with_steps_is_refused_on_a_real_server() {
+    let real = Real::new();
+    let first = json!({"password": "canary", "token": "canary", "port": 1});
+    real.write("secret/app", first.clone());
+    real.run(&["rotate", "secret/app#password", "--apply", "true", "--test", "true"]).quiet();
+    real.run(&["rotate", "secret/app#token", "--generate"]).quiet();
+    real.command(&["patch", "secret/app"]).feed(r#"{"port": 2}"#).quiet();
+    let refusal = real.run(&["rollback", "secret/app", "1"]).failure(2, "has changed password in another system");
+    assert!(refusal.contains("`baokit patch`") && !refusal.contains("canary"), "{refusal}");
+
+    let outcome = real.run(&["rollback", "secret/app", "2"]);
+    assert_eq!(outcome.warning("(changed port, token); rotated since then: token\n"), "Wrote version 5.\n");
+
+    real.run(&["delete", "secret/app"]).success();
+    real.run(&["rollback", "secret/app", "1"]).failure(2, "has changed password in another system");
+    let (from, to) = ("openbao+kv2://secret/app?version=1", "openbao+kv2://secret/app");
+    assert!(refusal.replace('\'', "").contains(&format!("`baokit read {from} | baokit write {to}`")), "{refusal}");
+    real.command(&["write", to]).feed(real.run(&["read", from]).success()).success();
+    assert_eq!(real.run(&["read", to]).json(), first);
+}
+
+#[test]
+fn rollback_past_a_whole_secrets_rotation_warns() {
+    let fixture = with_versions();
+    let issue = r#"echo '{"password": "three"}'"#;
+    fixture.run(&["rotate", "secret/app", "--apply", "true", "--test", "true", "--issue", issue]).quiet();
+    assert_eq!(fixture.get("app"), json!({"password": "three", "port": 5432}));
+    let outcome = fixture.run(&["rollback", "secret/app", "2"]);
+    assert!(outcome.stderr.contains("(changed password); rotated since then: the whole secret"), "{outcome:?}");
+    outcome.warning("another system");
+}
+
+#[test]
+fn rollback_through_a_secrets_api_only_names_the_keys() {
+    let fixture = with_versions();
+    fixture.run(&["rotate", "secret/app#password", "--apply", "true", "--test", "true"]).quiet();
+    fixture.command(&["write", "secret/app#host"]).feed("db").quiet();
+    let url = crate::connection::secrets_api(&fixture);
+    let mut command = fixture.command(&["rollback", "secret/app", "2", "--secrets-api", &url]);
+    command.env("BAOKIT_ACCESS_TOKEN", "access").finish().warning("(changed password; removed host)\n");
+    assert_eq!(fixture.get("app"), json!({"password": "two", "port": 5432}));
 }
 
 /// Starts a proxy that logs each request, and removes the wrapping header if `blocks_wrapping`. Returns its URL and the log.

@@ -120,7 +120,7 @@ fn failure_without_undo_is_finished_by_the_next_call() {
     fixture.run(&["move", "secret/app/db", "secret/moved"]).failure(1, "ROTATION_IN_PROGRESS");
     rotate(&fixture, "true", "true", &[]).warning("earlier rotation");
     assert_eq!(fixture.get("app/db"), input(&fixture, "apply")["new"]);
-    fixture.run(&["move", "secret/app/db", "secret/moved"]).warning("(rotation stamps)");
+    fixture.run(&["move", "secret/app/db", "secret/moved"]).quiet();
 }
 
 #[test]
@@ -166,12 +166,12 @@ fn unusable_arguments_change_nothing() {
 }
 
 #[test]
-fn changing_an_applied_value_warns() {
+fn rollback_refuses_only_to_change_an_applied_value() {
     let fixture = with_secret();
     rotate(&fixture, "true", "true", &[]).quiet();
     fixture.command(&["write", "secret/app/db#user"]).feed("b").quiet();
     assert!(!fixture.run(&["rollback", "secret/app/db", "2"]).stderr.contains("another system"));
-    fixture.run(&["rollback", "secret/app/db", "1"]).warning("another system");
+    fixture.run(&["rollback", "secret/app/db", "1"]).failure(2, "another system");
     assert!(fixture.run(&["rotate", KEY, "--generate", "--if-older-than", "1d"]).quiet().starts_with("Not due"));
 }
 
