@@ -30,6 +30,7 @@ from sentry_sdk.envelope import Envelope
 from sentry_sdk.transport import Transport
 from sqlalchemy import QueuePool, create_engine
 from sqlalchemy.exc import OperationalError
+from starlette.exceptions import HTTPException
 
 import baokit
 from baokit import AsyncClient, BaokitError, Client, crudservice, resolve_references
@@ -295,6 +296,11 @@ async def respond_through_fastapi(_: World) -> None:
     await app(request_scope(), receive_nothing, fail_async)
 
 
+async def authenticate_a_malformed_token(world: World) -> None:
+    api = SecretsApi.from_env(world.env | {"SECRETS_API_REQUIRE_AUTH": "true", "OIDC_ISSUER": "http://127.0.0.1:9"})
+    await api.authenticate(fastapi.Request(request_scope()))
+
+
 async def lose_the_body(_: World) -> None:
     """Raises the exception of the task that receives the body, which asyncio would log."""
     tasks = []
@@ -316,6 +322,7 @@ async def lose_the_body(_: World) -> None:
 case("SecretsApi.from_env", lambda it: SecretsApi.from_env(it.env | {"OPENBAO_URL": "?"}, token=MARKER))
 case("SecretsApi.__call__", lambda _: SecretsApi.from_env()(request_scope(), receive_nothing, fail_async), RuntimeError)
 case("SecretsApi.__call__, receiving", lose_the_body, RuntimeError)
+case("SecretsApi.authenticate", authenticate_a_malformed_token, HTTPException)
 case("SecretsApi.add_to", respond_through_fastapi, RuntimeError)
 
 

@@ -87,13 +87,19 @@ def test_refused_rotation_to_none_is_audited(name: str, caplog: pytest.LogCaptur
     assert [(it["event"], it["purpose"], it["code"]) for it in events] == [("SECRET_ERROR", "rotate", "INVALID_VALUE")]
 
 
-def test_rotation_and_update_may_change_the_shape(name: str) -> None:
+def test_update_may_change_the_shape_and_a_rotation_only_on_request(name: str) -> None:
     async def main() -> None:
         vault, rotation = OpenBaoVaultStrategy(), RotationController()
         await vault.create_credentials(name, {"user": "app", "token": "one", "port": "1"})
         await vault.update_credentials(name, {"token": "", "port": 1})
         assert await vault.get_credentials(name) == {"token": "", "port": 1}
-        await rotation.rotate_kvv2(f"openbao+kv2://{name}", {"token": 2})
+        uri = f"openbao+kv2://{name}"
+        for target, value in [(uri, {"token": "two"}), (f"{uri}#token", 2)]:
+            with pytest.raises(VaultOperationError, match="INVALID_VALUE.*must_exist=False"):
+                await rotation.rotate_kvv2(target, value)
+        with pytest.raises(VaultOperationError, match="omit must_exist"):
+            await rotation.rotate_kvv2(f"{uri}#tokne", "two", must_exist=True)
+        await rotation.rotate_kvv2(uri, {"token": 2}, must_exist=False)
         assert await vault.get_credentials(name) == {"token": 2}
 
     asyncio.run(main())

@@ -39,8 +39,8 @@ def through_api(step: Json, issuer: str) -> Json:
         return want | {"created_time": "", "custom_metadata": {}}
     if "source_version" in want and "?version=" not in step["args"][0]:
         return want | {"source_version": 0}
-    if want.get("created") and want["old_version"] > 0:
-        return want | {"created": None}
+    if step["op"] in ("undelete", "destroy") and want.get("code") == "SECRET_NOT_FOUND":
+        return {}
     if "custom_metadata" in want:
         stamp = {"created_by": "caller", "created_at": "TIME", "owner_issuer": issuer}
         return want | {"custom_metadata": stamp | want["custom_metadata"]}

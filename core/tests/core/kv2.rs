@@ -152,7 +152,7 @@ fn undelete_destroy_and_destroy_secret_skip_verification_with_index() {
     world.run(client.kv2_undelete("secret", "app", &[2])).unwrap();
     world.run(client.kv2_destroy("secret", "app", &[1])).unwrap();
     world.run(client.kv2_destroy_secret("secret", "app")).unwrap();
-    assert_eq!(world.seen().len(), 4, "one request each, and one for the stage");
+    assert_eq!(world.seen().len(), 6, "one request each, one for the stage, and two checks of the metadata");
 }
 
 #[test]

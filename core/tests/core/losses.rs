@@ -107,6 +107,15 @@ fn destroy_secret_ignores_only_a_denial_for_the_stage() {
 }
 
 #[test]
+fn refusal_of_a_printed_secret_names_a_way_to_store_that_text() {
+    let (world, client) = server(1, |_| None);
+    for text in ["see [redacted]", "**********"] {
+        let error = world.run(client.write(APP, json!({ "note": text }))).unwrap_err();
+        assert!(error.advice().contains("`baokit write`"), "{error}");
+    }
+}
+
+#[test]
 fn audit_device_debug_hides_the_values_of_options() {
     let device = json!({"type": "http", "options": {"headers": "Authorization: canary"}});
     let printed = format!("{:?}", serde_json::from_value::<AuditDevice>(device).unwrap());

@@ -101,7 +101,24 @@ pub(crate) enum Call {
         path: String,
         versions: Option<Vec<u64>>,
     },
+    Destroy {
+        uri: String,
+        versions: Vec<u64>,
+    },
+    Undelete {
+        uri: String,
+        versions: Vec<u64>,
+    },
     Kv2DestroySecret {
+        mount: String,
+        path: String,
+    },
+    Kv2WriteMetadata {
+        mount: String,
+        path: String,
+        custom: BTreeMap<String, String>,
+    },
+    Kv2Scan {
         mount: String,
         path: String,
     },

@@ -231,8 +231,10 @@ fn secrets_api_gets_the_access_token() {
         command(arguments).feed("new").success();
     }
     assert_eq!(fixture.get("moved"), json!({"key": "new"}));
-    command(&["rotate", NESTED]).feed("new").failure(2, "--create");
-    command(&["rotate", NESTED, "--generate", "--create"]).finish().failure(2, "supply the value");
+    command(&["rotate", NESTED]).feed("new").success();
+    command(&["rotate", "openbao+kv2://secret/moved#kye"]).feed("new").failure(3, "FRAGMENT_NOT_FOUND");
+    command(&["destroy", "openbao+kv2://secret/moved", "9"]).finish().failure(3, "there is no version 9");
+    command(&["rotate", NESTED, "--generate", "--create"]).finish().failure(2, "supply it");
 }
 
 #[test]

@@ -6,7 +6,7 @@ use rustix::process::Signal;
 use rustix::termios::LocalModes;
 use serde_json::{Value, json};
 
-use crate::support::{BINARY, Fixture, Launch, Outcome, mock};
+use crate::support::{BINARY, Fixture, Launch, Outcome, Real, mock};
 
 const FOLDER: &str = "openbao+kv2://secret/app/";
 const SECRET: &str = "openbao+kv2://secret/app/db";
@@ -153,8 +153,21 @@ fn deleting_something_missing_fails() {
     let fixture = with_secret();
     fixture.run(&["delete", OTHER]).failure(3, "SECRET_NOT_FOUND");
     fixture.run(&["delete", KEY]).failure(2, "FRAGMENT_NOT_ALLOWED");
-    fixture.run(&["destroy", SECRET, "1", "9"]).failure(3, "?version=9");
+    fixture.run(&["destroy", SECRET, "9"]).failure(3, "there is no version 9");
     assert_eq!(fixture.get("app/db")["password"], MARKER);
+    fixture.run(&["destroy", SECRET, "1", "9"]).failure(3, "the others were destroyed");
+}
+
+#[test]
+fn pruned_version_does_not_stop_a_destruction() {
+    let real = Real::new();
+    real.write("secret/app", json!({"n": 1}));
+    real.post("secret/metadata/app", json!({"max_versions": 2}));
+    (2..=5).for_each(|n| real.put("app", json!({"n": n})));
+    real.run(&["destroy", "secret/app", "1", "5"]).success();
+    assert_eq!(real.metadata("app")["versions"]["5"]["destroyed"], true);
+    real.run(&["destroy", "secret/ap", "4"]).failure(3, "SECRET_NOT_FOUND");
+    real.run(&["undelete", "secret/app", "1"]).failure(3, "VERSION_NOT_FOUND");
 }
 
 #[test]

@@ -43,11 +43,17 @@ fn write_and_rotate_return_versions_and_read_returns_value() {
     let service = Service::open();
     let reference = service.api.enforcer().audit().references().of(APP);
     let first = service.send(&TestRequest::write(APP, json!({"token": "canary-value", "user": "app"}))).ok();
-    assert_eq!(first, json!({"uri": APP, "old_version": null, "new_version": 1, "resource_ref": reference}));
-    let second = service.send(&rotate(APP, json!({"token": "canary-value"}))).ok();
-    assert_eq!(second, json!({"uri": APP, "old_version": 1, "new_version": 2, "resource_ref": reference}));
+    assert_eq!(
+        first,
+        json!({"uri": APP, "old_version": null, "new_version": 1, "created": "secret", "resource_ref": reference})
+    );
+    let second = service.send(&rotate(APP, json!({"token": "canary-value", "user": "next"}))).ok();
+    assert_eq!(
+        second,
+        json!({"uri": APP, "old_version": 1, "new_version": 2, "created": null, "resource_ref": reference})
+    );
     let newest = service.send(&TestRequest::value(APP)).ok();
-    assert_eq!(newest, json!({"uri": APP, "value": {"token": "canary-value"}, "version": 2}));
+    assert_eq!(newest, json!({"uri": APP, "value": {"token": "canary-value", "user": "next"}, "version": 2}));
     for pinned in [TestRequest::value(APP).query("version", "1"), TestRequest::value(&format!("{APP}?version=1"))] {
         let uri = format!("{APP}?version=1");
         let value = json!({"token": "canary-value", "user": "app"});
@@ -60,7 +66,10 @@ fn fragment_limits_read_and_write_to_one_key() {
     let service = Service::open();
     service.put("app", json!({"token": "one", "user": "app"}));
     let mut version = 1;
-    for build in [TestRequest::write, rotate] as [fn(&str, Value) -> TestRequest; 2] {
+    let reshape = |uri: &str, value: Value| {
+        TestRequest::post("/api/secrets/rotate", json!({"uri": uri, "value": value, "mustExist": false}))
+    };
+    for build in [TestRequest::write, reshape] as [fn(&str, Value) -> TestRequest; 2] {
         for value in [json!("canary-value"), json!({"token": "canary-value"}), json!(7), json!([1])] {
             let changed = service.send(&build(TOKEN, value.clone())).ok();
             assert_eq!((&changed["uri"], &changed["old_version"]), (&json!(TOKEN), &json!(version)));
@@ -87,7 +96,10 @@ fn patch_merges_into_existing_secret() {
     service.put("app", json!({"token": "one", "old": 1, "database": {"user": "app", "port": 1}}));
     let changed = patch(APP, json!({"old": null, "database": {"port": 2}})).ok();
     let reference = service.api.enforcer().audit().references().of(APP);
-    assert_eq!(changed, json!({"uri": APP, "old_version": 1, "new_version": 2, "resource_ref": reference}));
+    assert_eq!(
+        changed,
+        json!({"uri": APP, "old_version": 1, "new_version": 2, "created": null, "resource_ref": reference})
+    );
     let event = service.event();
     assert_eq!((&event["event"], &event["purpose"]), (&json!("SECRET_WRITTEN"), &json!("write")));
     patch(TOKEN, json!("two")).ok();
@@ -406,7 +418,10 @@ fn copy_and_move_write_latest_version_and_overwrite_only_on_request() {
     service.put("app", json!({"token": "canary-value", "n": 2}));
     let copied = service.alice(&transfer("/api/secrets/copy", from, to, false)).ok();
     let reference = service.api.enforcer().audit().references().of(to);
-    assert_eq!(copied, json!({"uri": to, "old_version": null, "new_version": 1, "resource_ref": reference}));
+    assert_eq!(
+        copied,
+        json!({"uri": to, "old_version": null, "new_version": 1, "created": "secret", "resource_ref": reference})
+    );
     let events = service.events();
     let [written, read] = &events[events.len() - 2..] else { panic!("two events") };
     assert_eq!((&read["event"], &read["kv_version"]), (&json!("SECRET_PERMIT"), &json!(2)));

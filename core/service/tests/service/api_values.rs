@@ -173,7 +173,7 @@ fn updating_key_of_large_secret_requires_patch_capability() {
         }
     };
     let limit = "at most 1000 strings in one request, including keys";
-    too_many(&service, APP, string_map(1000..1600), limit);
+    too_many(&service, APP, string_map(0..1600), limit);
     // Typical policies lack the `patch` capability.
     let policy = r#"path "secret/*" { capabilities = ["create", "read", "update"] }"#;
     service.bao("POST", "sys/policies/acl/usual", &json!({"policy": policy}));

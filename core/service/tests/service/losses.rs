@@ -15,7 +15,7 @@ fn request_body_may_look_like_a_printed_secret() {
     for text in ["[redacted]", "**********"] {
         service.send(&TestRequest::write(APP, json!({"written": text}))).ok();
         for name in ["patch", "rotate"] {
-            let body = json!({"uri": APP, "value": {name: text}});
+            let body = json!({"uri": APP, "value": {"written": text, "added": format!("{name} {text}")}});
             service.send(&TestRequest::post(&format!("/api/secrets/{name}"), body)).ok();
         }
         let operations = json!([{"op": "set", "uri": APP, "value": {"bulk": text}}]);

@@ -420,7 +420,6 @@ fn unsupported_operations_fail_without_sending_requests() {
     };
     let data = json!({"token": "x"}).into();
     web.run(async {
-        expect(client.rotate_existing(TOKEN, "x").await.err().map(|error| error.code()));
         expect(client.rotate_with(TOKEN, &client.rotation()).await.err().map(|error| error.code()));
         let all = CopyOptions::new().all_versions(true);
         expect(client.copy_with(APP, "openbao+kv2://secret/b", all).await.err().map(|error| error.code()));
@@ -515,9 +514,55 @@ fn client_refuses_redacted_text_and_service_warns_of_an_unlikely_rotation() {
         assert_eq!(result.unwrap_err().code(), Code::InvalidValue);
     }
     host.run(client.write(TOKEN, "stored")).unwrap();
-    host.run(client.rotate(TOKEN, json!(40))).unwrap();
+    host.run(client.rotate_or_create(TOKEN, json!(40))).unwrap();
 
     // The service's own warnings name no secret.
     let notices = host.service.world.notices();
     assert!(notices.iter().any(|notice| notice.starts_with("ROTATED_TO_UNLIKELY_VALUE: a secret:")), "{notices:?}");
+}
+
+#[test]
+fn rotation_has_the_same_checks_with_and_without_the_service() {
+    let cases = [
+        (TOKEN, json!("new")),
+        (TOKEN, json!("")),
+        (TOKEN, json!(7)),
+        (APP, json!({"token": "new"})),
+        ("openbao+kv2://secret/app#tokne", json!("new")),
+        ("openbao+kv2://secret/ap#token", json!("new")),
+    ];
+    for (uri, value) in cases {
+        for must_exist in [true, false] {
+            let [through_service, direct] = [true, false].map(|uses_service| {
+                let host = ApiHost::new(&[]);
+                host.service.put("app", json!({"token": "old", "user": "app"}));
+                let settings = support::client_settings(support::client()).build().unwrap();
+                let direct = Client::new(host.service.world.clone(), settings);
+                let result = match (uses_service, must_exist) {
+                    (true, true) => host.run(host.alice().rotate(uri, &value)),
+                    (true, false) => host.run(host.alice().rotate_or_create(uri, &value)),
+                    (false, true) => host.run(direct.rotate(uri, &value)),
+                    (false, false) => host.run(direct.rotate_or_create(uri, &value)),
+                };
+                result.map(|change| (change.new_version, change.created)).map_err(|error| error.code())
+            });
+            assert_eq!(through_service, direct, "{uri}, {value}, {must_exist}");
+        }
+    }
+}
+
+#[test]
+fn destruction_of_a_missing_version_takes_one_request_and_succeeds() {
+    let host = ApiHost::new(&[]);
+    host.service.put("app", json!({"token": "old"}));
+    let client = host.alice();
+    host.run(client.destroy(APP, &[9])).unwrap();
+    host.run(client.undelete(APP, &[9])).unwrap();
+    assert_eq!(host.sent().len(), 2);
+    // The service reads the metadata only before the change.
+    host.service.forget();
+    host.run(client.destroy(APP, &[1, 9])).unwrap();
+    let requests = host.service.requests_to(Upstream::Bao);
+    let change = requests.iter().position(|seen| seen.target == "/v1/secret/destroy/app").unwrap();
+    assert!(!requests[change..].iter().any(|seen| support::is_metadata_read(seen, "app")));
 }
