@@ -363,7 +363,8 @@ macro_rules! client {
                 self.run(py, timeout, |client| async move { client.copy_with(from_uri.0, to_uri.0, options).await })
             }
 
-            /// Copies a secret like copy, then soft-deletes the copied versions at the source.
+            /// Copies a secret like copy, then soft-deletes the copied versions at the source. A new destination also
+            /// gets the metadata.
             #[pyo3(signature = (from_uri, to_uri, *, overwrite = None, all_versions = None, timeout = None))]
             fn r#move(
                 &self,

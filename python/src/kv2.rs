@@ -211,9 +211,9 @@ macro_rules! kv2 {
             }
 
             /// Writes the metadata of a secret: max_versions, cas_required, metadata_cas_required, delete_version_after
-            /// (in seconds) and custom_metadata, which is replaced as a whole. Omitted fields are unchanged. If cas is
-            /// given, it must match the metadata's own version. allow_unguarded permits the write on servers that don't
-            /// support this check.
+            /// (in seconds) and custom_metadata, which is replaced except for the entries that start with baokit_.
+            /// Omitted fields are unchanged. If cas is given, it must match the metadata's own version. allow_unguarded
+            /// permits the write on servers that don't support this check.
             #[pyo3(signature = (path, *, cas = None, timeout = None, **change: "Unpack[MetadataChange]"))]
             fn write_metadata(
                 &self,

@@ -134,6 +134,10 @@ def call(client, step):
             return getattr(client, name)(step["uri"], step["versions"])
         case "kv2_destroy_secret":
             return client.kv2(step["mount"]).destroy_secret(step["path"])
+        case "kv2_write_metadata":
+            return client.kv2(step["mount"]).write_metadata(step["path"], custom_metadata=step["custom"])
+        case "kv2_scan":
+            return client.kv2(step["mount"]).scan(step["path"])
         case "move_all":
             return client.move(step["uri"], step["to"], all_versions=True)
         case "kv2_versions":

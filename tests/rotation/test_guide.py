@@ -54,7 +54,8 @@ def test_users_alternate_once_per_period(
     assert succeeds(MONITOR, MONITOR_POLICY)
 
     # Drop the record too, since the status also dates a rotation by the version that it names.
-    client.kv2("secret").write_metadata("app/db", custom_metadata={"baokit_rotated": "2020-01-01T00:00:00Z"})
+    old = {"baokit_rotated": "2020-01-01T00:00:00Z", "baokit_rotation": None}
+    client.kv2("secret").patch_metadata("app/db", custom_metadata=old)
     assert not succeeds(MONITOR, MONITOR_POLICY)
     assert succeeds(job)
     assert [(login["user"], can_log_in(login)) for login in logins(client)] == [

@@ -74,7 +74,7 @@ def test_manual_repair_is_not_undone(client: Client, postgres: Postgres, resumes
 def test_password_survives_erased_record(client: Client, resumes: bool) -> None:
     operation_id, password = crash(client)
     # This is the request of `bao kv metadata put`.
-    client.kv2("secret").write_metadata("app/db", custom_metadata={"owner": "payments"})
+    client.request("POST", "secret/metadata/app/db", {"custom_metadata": {"owner": "payments"}})
     assert recover(client, operation_id, resumes) == "ok"
     assert_published(client, password, 2)
 

@@ -195,8 +195,8 @@ impl Client {
         self.run(options, |core| async move { js_result(core.copy_with(from, to, copy_options).await) })
     }
 
-    /// Copies a secret like `copy`, then soft-deletes the copied versions at the source. If the destination keeps fewer
-    /// versions than were copied, it fails and leaves the source unchanged.
+    /// Copies a secret like `copy`, then soft-deletes the copied versions at the source. A new destination also gets the
+    /// metadata. If the destination keeps fewer versions than were copied, it fails and leaves the source unchanged.
     #[wasm_bindgen(js_name = "move", unchecked_return_type = "Promise<Copied>")]
     pub fn move_to(&self, from: &Uri, to: &Uri, options: Option<CopyOptions>) -> Promise {
         let copy_options = copy_options(options.as_deref())?;
@@ -418,8 +418,8 @@ impl Kv2 {
         self.run(options, |core, mount| async move { js_result(core.kv2_metadata(&mount, &path).await) })
     }
 
-    /// Updates the settings of a secret. If `change` has `customMetadata`, it replaces all custom metadata. With `cas`,
-    /// succeeds only if that is the current metadata version.
+    /// Updates the settings of a secret. If `change` has `customMetadata`, it replaces all custom metadata, except the
+    /// entries that start with `baokit_`. With `cas`, succeeds only if that is the current metadata version.
     #[wasm_bindgen(js_name = writeMetadata, unchecked_return_type = "Promise<void>")]
     pub fn write_metadata(&self, path: &Path, change: &MetadataFields, options: Option<CasOptions>) -> Promise {
         let cas = number(options.as_deref(), "cas")?;

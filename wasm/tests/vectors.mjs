@@ -94,6 +94,9 @@ const OPERATIONS = {
   destroy: async (client, step) => nothing(await client.destroy(step.uri, step.versions)),
   undelete: async (client, step) => nothing(await client.undelete(step.uri, step.versions)),
   kv2_destroy_secret: async (client, step) => nothing(await client.kv2(step.mount).destroySecret(step.path)),
+  kv2_write_metadata: async (client, step) =>
+    nothing(await client.kv2(step.mount).writeMetadata(step.path, { customMetadata: step.custom })),
+  kv2_scan: async (client, step) => names(await client.kv2(step.mount).scan(step.path)),
   async move_all(client, step) {
     await client.move(step.uri, step.to, { allVersions: true });
     return {};

@@ -331,7 +331,10 @@ impl Kv2 {
     }
 
     /// Writes metadata. Await the builder, optionally after setting `cas`. If `change` has any `custom_metadata`, it
-    /// replaces the whole map; omitted settings are unchanged. A missing secret gets metadata without any version.
+    /// replaces the whole map, except for baokit's own entries, which start with `baokit_`: only a patch removes those.
+    /// Omitted settings are unchanged. A missing secret gets metadata without any version.
+    ///
+    /// To keep those entries, the token must be able to read the metadata, or else the newest version's data.
     ///
     /// Endpoints: `GET` and `POST mount/metadata/path`, always with `metadata_cas`. Unless you set `cas`, the metadata
     /// version is read first, and the operation restarts if another writer changes it in between.
@@ -467,6 +470,7 @@ impl Kv2 {
     ///
     /// # Errors
     /// [`PermissionDenied`](crate::Code::PermissionDenied) if neither `scan` nor `list` is allowed;
+    /// [`RequestRejected`](crate::Code::RequestRejected) beyond the limit of names or levels;
     /// [`DeadlineExceeded`](crate::Code::DeadlineExceeded).
     pub async fn scan(&self, folder: &str) -> Result<Scan> {
         boxed::kv2_scan(&self.client, &self.mount, folder).await

@@ -208,7 +208,7 @@ impl Client {
         Ok(self.run(self.core(timeout).copy_with(from_uri, to_uri, options)).await?.into_ffi())
     }
 
-    /// Copies like `copy`, then soft-deletes the copied versions at the source. The source's metadata is kept.
+    /// Copies like `copy`, then soft-deletes the copied versions at the source. A new destination also gets the metadata.
     /// With `all_versions`, it fails after the copy and keeps the source if the destination has dropped a version.
     #[uniffi::method(name = "move", default(overwrite = false, all_versions = false, timeout = None))]
     pub async fn move_to(

@@ -30,7 +30,8 @@ pub struct MetadataChange {
     /// Seconds until a version is deleted automatically; 0 uses the mount's setting.
     #[uniffi(default = None)]
     pub delete_version_after: Option<u64>,
-    /// The new `custom_metadata`. A write replaces all keys. A patch changes only the given keys; null removes a key.
+    /// The new `custom_metadata`. A write replaces all keys but those that start with `baokit_`. A patch changes only
+    /// the given keys; null removes a key.
     #[uniffi(default = None)]
     pub custom_metadata: Option<HashMap<String, Option<String>>>,
     /// Permits the write on servers without metadata versions (Vault, and OpenBao before 2.4), where another client's
@@ -182,7 +183,8 @@ impl Kv2 {
         Ok(self.client.run(self.client.core(timeout).kv2_metadata(&self.mount, &path)).await?.into_ffi())
     }
 
-    /// Updates a secret's settings and replaces its `custom_metadata`. `cas` is the expected metadata version.
+    /// Updates a secret's settings and replaces its `custom_metadata`, except the entries that start with `baokit_`.
+    /// `cas` is the expected metadata version.
     #[uniffi::method(default(cas = None, timeout = None))]
     pub async fn write_metadata(
         &self,

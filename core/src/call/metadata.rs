@@ -20,6 +20,9 @@ pub(crate) const MAX_KEYS: usize = 64;
 pub(crate) const MAX_KEY_BYTES: usize = 128;
 const MAX_VALUE_BYTES: usize = 512;
 
+/// The prefix of the entries that baokit stores in `custom_metadata`.
+const OWN_PREFIX: &str = "baokit_";
+
 /// The result of a metadata update.
 #[derive(Debug)]
 pub(crate) enum MetadataResponse {
@@ -291,13 +294,13 @@ impl MetadataChange {
         self
     }
 
-    /// Removes one key of `custom_metadata`. Only a patch can do this, since a write replaces all keys.
+    /// Removes one key of `custom_metadata`. Only a patch can do this, and nothing else removes a `baokit_` entry.
     pub fn remove_custom(mut self, key: impl Into<String>) -> Self {
         self.custom.get_or_insert_default().insert(key.into(), Value::Null);
         self
     }
 
-    /// Makes a write remove all keys of `custom_metadata`.
+    /// Makes a write remove all keys of `custom_metadata`, except baokit's own, which start with `baokit_`.
     pub fn empty_custom(mut self) -> Self {
         self.custom = Some(Map::new());
         self
@@ -377,6 +380,25 @@ impl MetadataChange {
         let mut all = json_object(kept.map(|(key, value)| (key, value.as_str())));
         all.extend(custom.clone().into_iter().filter(|(_, value)| !value.is_null()));
         Self { custom: Some(all), ..self.clone() }
+    }
+
+    /// Returns `true` if a write of this change replaces `custom_metadata`.
+    pub(crate) fn has_custom(&self) -> bool {
+        self.custom.is_some()
+    }
+
+    /// Adds baokit's own entries in `stored` to a replacement, unless it sets them. Without them, a rotation would no
+    /// longer know that another system holds the value. `name` is the path to report in errors.
+    pub(crate) fn with_own_entries(&self, stored: &BTreeMap<String, String>, name: String) -> Result<Self> {
+        let mut own = stored.clone();
+        own.retain(|key, _| key.starts_with(OWN_PREFIX));
+        let change = self.merge_with(&own);
+        if change.custom.as_ref().is_some_and(|custom| custom.len() > MAX_KEYS) {
+            let reason = format!("custom_metadata would have more than {MAX_KEYS} keys, with its {OWN_PREFIX} entries");
+            let advice = "write fewer keys, or first remove unused entries with a patch";
+            return Err(Error::new(Code::RequestRejected).about(name).because(reason).with_advice(advice));
+        }
+        Ok(change)
     }
 
     /// Returns `true` if the `stored` metadata already reflects this change.

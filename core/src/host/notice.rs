@@ -83,6 +83,18 @@ notices! {
         /// That version's number at the destination.
         to: u64,
     },
+    /// A move took only the data, although the source has custom metadata or expires. The destination lacks the source's
+    /// owner, tags, expiry or rotation times, and nothing may stop a rotation without steps. Through a Secrets API, the
+    /// service reports it.
+    ///
+    /// Set what the destination needs with `patch_metadata`: the source still has its metadata. If a key is rotated with
+    /// steps, rotate it that way at the new path, which guards it again.
+    MetadataNotMoved = "METADATA_NOT_MOVED" {
+        /// The destination; see [`Client::hide_names`](crate::Client::hide_names).
+        uri: &'a str,
+        /// The cause.
+        reason: &'a str,
+    },
     /// A kept credential or the client's token couldn't be renewed or replaced. The client keeps trying, and reports
     /// only the first of consecutive failures.
     ///
@@ -274,6 +286,11 @@ impl fmt::Display for Notice<'_> {
                 f,
                 "{uri}: version {from} of the source is now version {to}, and later versions follow it; update URIs \
                  that name a version"
+            ),
+            Self::MetadataNotMoved { uri, reason } => write!(
+                f,
+                "{uri}: the data was moved without the source's metadata, because {reason}; set any owner, tags or \
+                 expiry again, and if a key is rotated with steps, rotate it that way to guard it again"
             ),
             Self::UpkeepFailed { name, error } => write!(f, "{name} can't be kept valid: {error}"),
             Self::LeaseNotRevoked { uri, error } => {

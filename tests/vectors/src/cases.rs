@@ -17,7 +17,7 @@ const PATH: &str = include_str!("../path.json");
 const TENANT: &str = include_str!("../tenant.json");
 const CONFIG: &str = include_str!("../config.json");
 /// The flow files: one for each topic, with its own defaults.
-const FLOWS: [(&str, &str); 13] = [
+const FLOWS: [(&str, &str); 14] = [
     ("calls", include_str!("../flows/calls.json")),
     ("cas", include_str!("../flows/cas.json")),
     ("engines", include_str!("../flows/engines.json")),
@@ -27,6 +27,7 @@ const FLOWS: [(&str, &str); 13] = [
     ("login", include_str!("../flows/login.json")),
     ("losses", include_str!("../flows/losses.json")),
     ("many", include_str!("../flows/many.json")),
+    ("metadata", include_str!("../flows/metadata.json")),
     ("names", include_str!("../flows/names.json")),
     ("rotation", include_str!("../flows/rotation.json")),
     ("servers", include_str!("../flows/servers.json")),

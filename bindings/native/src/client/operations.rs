@@ -274,7 +274,7 @@ impl Client {
         boxed::copy(self.core(), from.as_ref(), to.as_ref(), overwrite).await
     }
 
-    /// Copies a secret's newest version to another path, and then deletes that version.
+    /// Copies a secret's newest version and its metadata to another path, and then deletes that version.
     ///
     /// See [`baokit_core::Client::move_to`] for the endpoints and errors.
     #[doc(alias = "rename")]

@@ -73,6 +73,13 @@ pub(crate) async fn call(client: &Client, step: &Value) -> Result<Value> {
         "destroy" => client.destroy(uri(), &numbers()).await.map(|()| json!({})),
         "undelete" => client.undelete(uri(), &numbers()).await.map(|()| json!({})),
         "kv2_destroy_secret" => kv2().destroy_secret(path()).await.map(|()| json!({})),
+        "kv2_write_metadata" => {
+            let custom: BTreeMap<String, String> = serde_json::from_value(step["custom"].clone()).unwrap();
+            let empty = baokit::MetadataChange::new().empty_custom();
+            let change = custom.into_iter().fold(empty, |change, (key, value)| change.custom(key, value));
+            kv2().write_metadata(path(), change).await.map(|()| json!({}))
+        }
+        "kv2_scan" => kv2().scan(path()).await.map(|it| json!({"names": it.keys, "is_complete": it.is_complete})),
         "move_all" => client
             .move_with(uri(), text(step, "to"), baokit::CopyOptions::new().all_versions(true))
             .await

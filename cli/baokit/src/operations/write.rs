@@ -125,20 +125,7 @@ pub async fn move_to(client: &Client, arguments: &Transfer, target: Target<'_>, 
         return folder::moving::move_to(client, arguments, mode).await;
     }
     let copied = client.move_with(&arguments.from, &arguments.to, arguments.options()).await?;
-    note_unmoved_metadata(client, &arguments.from).await;
     arguments.format.print(&json!(copied), &wrote(copied.new_version))
-}
-
-/// Names the metadata that a move has left at its source, if there is any.
-async fn note_unmoved_metadata(client: &Client, from: &str) {
-    let left = match client.timeout(NOTE_TIMEOUT).metadata(from).await {
-        Ok(metadata) => folder::metadata::describe_portable(&metadata).join(", "),
-        Err(_) => "any owner, settings and rotation stamps".to_owned(),
-    };
-    if !left.is_empty() {
-        let advice = "set it again at the destination; only a folder's move, with -r, includes it";
-        output::note(format_args!("the metadata of {from} wasn't moved ({left}): {advice}"));
-    }
 }
 
 impl Transfer {

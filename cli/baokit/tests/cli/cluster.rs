@@ -2,11 +2,14 @@
 
 use std::collections::BTreeSet;
 use std::process::Command;
+use std::thread;
+use std::time::Duration;
 
 use baokit_openbao::{Proxy, Server, Version, free_address};
 use serde_json::json;
 
-use crate::support::{Fixture, Launch, Real, api, wait_until};
+use crate::proxy::{self, Hook};
+use crate::support::{Fixture, Launch, Real, api, mock, wait_until};
 
 /// Starts a server that accepts the token `root`, and has KVv2 at `secret/`.
 pub fn raft_server() -> Real {
@@ -64,6 +67,29 @@ fn doctor_reports_proxy_that_removes_a_consistency_header() {
         let report = report(rules);
         assert!(report.contains(expected) && report.matches(" removes ").count() == 1, "{report}");
     }
+}
+
+#[test]
+fn folder_copy_waits_for_a_paused_leader() {
+    let real = raft_server();
+    for name in ["old", "recent"] {
+        real.put(&format!("app/{name}"), json!({"key": name}));
+    }
+    let leader = proxy::Proxy::start(&real);
+    // This standby hasn't replicated the recent secret. It leaves all reads but lists to the leader.
+    let standby = mock(|head| {
+        if head.contains("sys/health") {
+            return Some((429, json!({"initialized": true, "sealed": false, "standby": true})));
+        }
+        head.contains("list=true").then(|| (200, json!({"data": {"keys": ["old"]}})))
+    });
+    let copy = |flags: &[&str]| {
+        leader.reset(Hook::once(|_, target| target.contains("list=true"), || thread::sleep(Duration::from_secs(2))));
+        let mut command = real.command(&["copy", "-r", "secret/app/", "secret/new/"]);
+        command.args(flags).env("BAO_ADDR", format!("{},{standby}", leader.url())).finish()
+    };
+    copy(&["--dry-run"]).warning("would copy 1 of 1");
+    copy(&[]).warning("copied 2 of 2");
 }
 
 #[test]

@@ -58,8 +58,46 @@ fn copy_takes_newest_versions_with_their_settings_and_skips_deleted_ones() {
     assert_eq!([real.get("app/db"), real.get("app/expiring")], [Value::Null, Value::Null]);
     assert_eq!([real.get("app"), real.get("apple/db"), real.get("app/db?version=1")], [value(), value(), value()]);
 
-    run(&real, "move secret/new/db secret/single").warning("wasn't moved (owner, settings, rotation stamps)");
+    run(&real, "move secret/new/db secret/single").quiet();
+    let moved = real.metadata("single");
+    assert_eq!(moved["custom_metadata"], kept);
+    assert_eq!(json!(fields.map(|field| &moved[field])), json!([1, 3, true, "0s"]));
+    run(&real, "move secret/new/expiring secret/expiring").quiet();
+    assert_ne!(real.metadata("expiring")["versions"]["1"]["deletion_time"], "");
     run(&real, "move secret/apple/db secret/plain").quiet();
+}
+
+#[test]
+fn moves_keep_the_guard_of_a_rotation_with_steps_and_copies_do_not() {
+    let real = Real::new();
+    real.put("a/db", value());
+    let steps = ["rotate", "secret/a/db#password", "--generate", "--apply", "true", "--test", "true"];
+    real.run(&steps).success();
+    run(&real, "move secret/a/db secret/b/db").quiet();
+    run(&real, "move -r secret/b/ secret/c/ --yes").success();
+    run(&real, "copy -r secret/c/ secret/d/").success();
+    run(&real, "rotate secret/c/db#password --generate").failure(2, "rotated with steps");
+    run(&real, "rotate secret/d/db#password --generate").success();
+}
+
+#[test]
+fn move_names_the_capability_that_its_metadata_needs() {
+    let real = Real::new();
+    real.put("app", value());
+    real.post("secret/metadata/app", json!({"custom_metadata": {"team": "a"}}));
+    let move_with = |destination: &str, rule: &str| {
+        let policy = format!(
+            r#"path "secret/data/app" {{ capabilities = ["read"] }}
+               path "secret/delete/app" {{ capabilities = ["update"] }}
+               path "secret/data/new/*" {{ capabilities = ["create"] }}
+               {rule}"#
+        );
+        real.command(&["move", "secret/app", destination]).env("BAO_TOKEN", real.token(&policy)).finish()
+    };
+    move_with("secret/new/a", r#"path "secret/metadata/*" { capabilities = ["read", "create"] }"#)
+        .failure(4, "grant update on that path");
+    move_with("secret/new/b", "").warning("METADATA_NOT_MOVED");
+    assert_eq!(real.get("new/b"), value());
 }
 
 #[test]

@@ -81,6 +81,10 @@ impl Proxy {
         proxy
     }
 
+    pub fn url(&self) -> &str {
+        &self.url
+    }
+
     pub fn reset(&self, hook: Hook) {
         let mut state = self.state.lock().unwrap();
         *state = State { hook, count: 0, round: state.round + 1 };

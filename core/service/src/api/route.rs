@@ -130,7 +130,7 @@ pub(crate) static ROUTES: [Route; 31] = {
             "move",
             "/api/secrets/move",
             Move,
-            "Copies a secret with its owner, then deletes the copied version of the source",
+            "Copies a secret with its owner and other metadata, then deletes the copied version of the source",
         ),
         post(
             "lease",

@@ -405,3 +405,28 @@ fn existing_destination_names_overwrite() {
     let response = service.alice(&TestRequest::post("/api/secrets/copy", json!({"fromUri": APP, "toUri": OTHER})));
     assert!(response.body["message"].as_str().unwrap().ends_with("set overwrite"), "{}", response.body);
 }
+
+#[test]
+fn move_takes_all_metadata_and_a_copy_none() {
+    for (name, expected) in [("copy", json!(["alice", null, 0])), ("move", json!(["ada", "a", 20]))] {
+        let service = with_adas_secret();
+        let metadata = json!({"max_versions": 20, "custom_metadata": {"owner": "ada", "team": "a"}});
+        service.bao("POST", "secret/metadata/app", &metadata);
+        service.alice(&transfer(name, APP, OTHER)).ok();
+        let found = service.bao("GET", "secret/metadata/other", &Value::Null).1["data"].take();
+        let custom = &found["custom_metadata"];
+        assert_eq!(json!([custom["owner"], custom["team"], found["max_versions"]]), expected);
+    }
+}
+
+#[test]
+fn move_on_vault_warns_if_it_leaves_more_than_the_stamp_behind() {
+    for (source, warnings) in [(json!({"owner": "ada"}), 0), (json!({"owner": "ada", "team": "a"}), 1)] {
+        let service = with_adas_secret();
+        set_custom(&service, "app", source);
+        service.state.borrow_mut().is_vault = true;
+        service.alice(&transfer("move", APP, OTHER)).ok();
+        assert_eq!(custom(&service, "other"), json!({"owner": "ada"}));
+        assert_eq!(service.world.notices().concat().matches("METADATA_NOT_MOVED").count(), warnings);
+    }
+}

@@ -168,7 +168,7 @@ impl<H: Host> Operation<'_, H> {
 }
 
 /// Returns `true` if the error shows that something, usually a proxy, prevents wrapping or unwrapping.
-fn blocks_wrapping(error: &Error) -> bool {
+pub(super) fn blocks_wrapping(error: &Error) -> bool {
     error.has_reason(&Reason::NotWrapped) || error.has_reason(&Reason::UnwrapBlocked)
 }
 

@@ -154,7 +154,8 @@ impl<H: Host> Client<H> {
         self.span("kv2.metadata", "").run(work).await
     }
 
-    /// Writes the metadata of a secret, and replaces its `custom_metadata` if the change has any.
+    /// Writes the metadata of a secret, and replaces its `custom_metadata` if the change has any, except for the
+    /// `baokit_` entries.
     ///
     /// Endpoints: `GET` and `POST mount/metadata/path`.
     ///
@@ -240,7 +241,7 @@ impl<H: Host> Client<H> {
     /// Lists all secrets below a folder, at any depth.
     ///
     /// If the token or the server allows no scans, it lists several folders at a time, as [`Client::search`] does. It
-    /// then stops after 100,000 names and 64 levels. One timeout covers all requests.
+    /// then fails beyond 100,000 names or 64 levels. One timeout covers all requests.
     ///
     /// Endpoints: `SCAN mount/metadata/folder`, or `LIST mount/metadata/folder` for each folder.
     pub async fn kv2_scan(&self, mount: &str, folder: &str) -> Result<Scan> {

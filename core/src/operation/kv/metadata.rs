@@ -43,8 +43,7 @@ impl<H: Host> Operation<'_, H> {
                 }
                 // The token may be allowed to change metadata but not to read it.
                 Err(error) if is_read_denied(&error) => {
-                    self.check_mount(at).await?;
-                    return self.change_metadata_with_cas(at, change, mode, cas).await;
+                    return Box::pin(self.change_unreadable_metadata(at, change, mode, cas)).await;
                 }
                 result => result?,
             };
@@ -68,8 +67,12 @@ impl<H: Host> Operation<'_, H> {
             if held.is_none() && mode == UpdateMode::Merge {
                 return Err(self.annotate_error(&summary, not_found_error(at)));
             }
-            let done = match held.filter(|_| mode == UpdateMode::Merge) {
-                Some(base) => self.merge_metadata(at, change, version, &base).await,
+            let done = match held {
+                Some(base) if mode == UpdateMode::Merge => self.merge_metadata(at, change, version, &base).await,
+                Some(base) => {
+                    let change = change.with_own_entries(base.custom_metadata(), at.metadata_path())?;
+                    self.change_metadata_with_cas(at, &change, mode, version).await
+                }
                 None => self.change_metadata_with_cas(at, change, mode, version).await,
             };
             match done {
@@ -82,6 +85,29 @@ impl<H: Host> Operation<'_, H> {
                 done => return done,
             }
         }
+    }
+
+    /// Changes metadata that the token may not read. A replacement takes baokit's own entries from a read of the data,
+    /// whose response includes `custom_metadata`. If that is denied too, they can't be kept.
+    async fn change_unreadable_metadata(
+        &self,
+        at: SecretLocation<'_>,
+        change: &MetadataChange,
+        mode: UpdateMode,
+        cas: Option<u64>,
+    ) -> Result<()> {
+        self.check_mount(at).await?;
+        let mut change = change.clone();
+        if mode == UpdateMode::Replace && change.has_custom() && cas != Some(0) {
+            match self.read_version(at, None, Guarantee::Version).await {
+                Ok((VersionState::Data(secret), _)) => {
+                    change = change.with_own_entries(secret.custom_metadata(), at.metadata_path())?;
+                }
+                Err(error) if !is_read_denied(&error) => return Err(error),
+                _ => {}
+            }
+        }
+        self.change_metadata_with_cas(at, &change, mode, cas).await
     }
 
     /// Updates the metadata if its version equals `cas`. If a node reports a mismatch, checks that with the leader.

@@ -198,7 +198,7 @@ impl<H: Host> SecretsApiBackend<'_, H> {
         })?;
         self.record_version(to, new_version, revision);
         let source_version = from.version().map_or(0, u64::from);
-        Ok(Copied { source_version, old_version, new_version, created: None, older: Vec::new() })
+        Ok(Copied { source_version, old_version, new_version, created: None, older: Vec::new(), has_metadata: false })
     }
 
     /// Returns up to `limit` names below `prefix` that sort after `after`, and whether this is the last page.

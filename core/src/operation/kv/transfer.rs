@@ -2,8 +2,14 @@
 //!
 //! A move copies first and then deletes what it copied, so an interrupted move leaves the source intact.
 
+mod metadata;
+
+use std::time::Duration;
+
 use serde::Serialize;
 
+use self::metadata::MetadataOutcome;
+pub use self::metadata::Unmoved;
 use super::backend::on_backend;
 use super::cas::{CasSource, CasState};
 use super::guarantee::Guarantee;
@@ -47,6 +53,9 @@ pub struct Copied {
     /// The older versions of the source that were copied too, oldest first.
     #[serde(skip)]
     pub(super) older: Vec<u64>,
+    /// Whether the source has custom metadata or an expiry.
+    #[serde(skip)]
+    pub(super) has_metadata: bool,
 }
 
 /// Options for a copy or move. By default, only the newest version is copied, and the destination must have no
@@ -220,15 +229,20 @@ impl<H: Host> Client<H> {
         self.span("delete_copied", from).run(work).await
     }
 
-    /// Moves the data of a secret's newest version to another path: runs [`Client::copy`], then deletes the copied
-    /// version, which can be undeleted. Older versions, metadata and versions written concurrently stay at the source.
+    /// Moves a secret's newest version and its metadata to another path: runs [`Client::copy`], then deletes the copied
+    /// version, which can be undeleted. Older versions and versions written concurrently stay at the source.
     /// A source that was recreated in the meantime is also kept, as far as a check just before the deletion can detect
     /// that: OpenBao deletes by version number only.
+    ///
+    /// If the source has custom metadata or expires, a new destination first gets its settings and custom metadata. An
+    /// existing one keeps its own. If the policy denies this, or the server doesn't version metadata, only the data
+    /// moves, and the client logs [`Notice::MetadataNotMoved`].
     ///
     /// A failed move leaves the source intact. If the copy succeeded but the deletion failed, the error says so. Delete
     /// the source version yourself, or move again with `overwrite`.
     ///
-    /// Endpoints: those of [`Client::copy`], and `POST mount/delete/path` on the source.
+    /// Endpoints: those of [`Client::copy`], and `POST mount/delete/path` on the source. For the metadata,
+    /// `GET mount/metadata/path` on both, and `POST mount/metadata/path` on the destination.
     ///
     /// ```
     /// # use baokit_core as baokit;
@@ -292,9 +306,15 @@ fn check_distinct(from: &SecretUri, to: &SecretUri) -> Result<()> {
     Err(Error::new(Code::RequestRejected).about(to.to_string()).because(reason).with_advice("name another destination"))
 }
 
+/// Returns `true` if the newest of `sources` has custom metadata or expires. Its read has shown both, so moving a secret
+/// with neither needs no further request.
+fn has_metadata(sources: &[Secret]) -> bool {
+    sources.first().is_some_and(|newest| !newest.custom_metadata().is_empty() || newest.expires_at != Duration::MAX)
+}
+
 impl<H: Host> Operation<'_, H> {
     pub(super) async fn move_secret(&self, from: &SecretUri, to: &SecretUri, options: CopyOptions) -> Result<Copied> {
-        let copied = self.copy(from, to, options.for_move()).await?;
+        let copied = self.copy_with_metadata(from, to, options.for_move()).await?;
         let deleted = self.delete_copied(from, &copied).await;
         let Err(error) = deleted else { return Ok(copied) };
         let Copied { source_version, new_version, older, .. } = copied;
@@ -305,6 +325,28 @@ impl<H: Host> Operation<'_, H> {
              source failed ({code})"
         );
         Err(error.about(from.to_string()).because(reason))
+    }
+
+    /// Runs the first half of a move.
+    async fn copy_with_metadata(&self, from: &SecretUri, to: &SecretUri, options: CopyOptions) -> Result<Copied> {
+        let (sources, created, progress) = self.read_sources(from, options).await?;
+        let outcome = if has_metadata(&sources) {
+            Box::pin(self.move_metadata(from, to)).await?
+        } else {
+            MetadataOutcome::Unneeded
+        };
+        let copied = self.write_copies(sources, created, to, options, progress).await.map_err(|error| {
+            let is_write_denied = error.code() == Code::PermissionDenied
+                && error.subject() == Some(SecretLocation::from_uri(to).data_path().as_str());
+            if is_write_denied && outcome == MetadataOutcome::Created {
+                return error.with_advice("grant update on that path: a secret with metadata needs it, not create");
+            }
+            error
+        })?;
+        if let MetadataOutcome::Unmoved(cause) = outcome {
+            self.client.warn_of_unmoved_metadata(to, &copied, cause);
+        }
+        Ok(copied)
     }
 
     /// Deletes the copied versions, unless the source was recreated.
@@ -339,13 +381,23 @@ impl<H: Host> Operation<'_, H> {
     }
 
     pub(super) async fn copy(&self, from: &SecretUri, to: &SecretUri, options: CopyOptions) -> Result<Copied> {
+        let (sources, created, progress) = self.read_sources(from, options).await?;
+        self.write_copies(sources, created, to, options, progress).await
+    }
+
+    /// Returns the versions to copy, newest first, and the hash of the newest one's creation time.
+    async fn read_sources(
+        &self,
+        from: &SecretUri,
+        options: CopyOptions,
+    ) -> Result<(Vec<Secret>, Option<u64>, Progress<'_, H>)> {
         let (source, created) = self.read_source(from, options).await?;
         let mut sources = vec![source];
         let mut progress = Progress::new(self);
         if options.all_versions {
             self.read_older_versions(SecretLocation::from_uri(from), &mut sources, &mut progress).await?;
         }
-        self.write_copies(sources, created, to, options, progress).await
+        Ok((sources, created, progress))
     }
 
     /// Returns the version to copy, and the hash of its creation time.
@@ -371,6 +423,7 @@ impl<H: Host> Operation<'_, H> {
         mut progress: Progress<'_, H>,
     ) -> Result<Copied> {
         let total = sources.len();
+        let has_metadata = has_metadata(&sources);
         let source_version = sources.first().map_or(0, Secret::version);
         let older: Vec<_> = sources.iter().skip(1).rev().map(Secret::version).collect();
         let mut old_version = 0;
@@ -401,7 +454,7 @@ impl<H: Host> Operation<'_, H> {
             new_version = written.version();
             progress.advance();
         }
-        let copied = Copied { source_version, old_version, new_version, created, older };
+        let copied = Copied { source_version, old_version, new_version, created, older, has_metadata };
         if options.all_versions {
             self.warn_if_renumbered(to, &copied);
             if options.is_for_move {

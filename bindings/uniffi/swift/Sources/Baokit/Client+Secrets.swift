@@ -147,7 +147,7 @@ extension Client {
         }
     }
 
-    /// Copies like `copy`, then soft-deletes the copied versions at the source.
+    /// Copies like `copy`, then soft-deletes the copied versions at the source. A new destination gets the metadata.
     /// With `allVersions`, it fails after the copy and keeps the source if the destination has dropped a version.
     @discardableResult
     public func move(

@@ -77,7 +77,8 @@ public struct Kv2: Sendable {
         try await run { try await $0.metadata(path: path, timeout: timeout) }
     }
 
-    /// Updates a secret's settings and replaces its custom metadata. `cas` is the expected metadata version.
+    /// Updates a secret's settings and replaces its custom metadata, except the entries that start with `baokit_`.
+    /// `cas` is the expected metadata version.
     public func writeMetadata(
         path: String, change: MetadataChange, cas: UInt64? = nil, timeout: Seconds? = nil
     ) async throws {

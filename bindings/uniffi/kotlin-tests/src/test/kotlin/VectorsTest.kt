@@ -12,6 +12,7 @@ import kotlinx.coroutines.runBlocking
 import org.baokit.BaokitException
 import org.baokit.Change
 import org.baokit.Client
+import org.baokit.MetadataChange
 import org.baokit.Names
 import org.baokit.Secret
 import org.baokit.SecretPointer
@@ -143,6 +144,10 @@ private suspend fun call(client: Client, engines: EngineSteps, step: JsonNode): 
         "destroy" -> client.destroy(uri(), step["versions"].map { it.asText().toULong() }).let { emptyMap<String, Any>() }
         "undelete" -> client.undelete(uri(), step["versions"].map { it.asText().toULong() }).let { emptyMap<String, Any>() }
         "kv2_destroy_secret" -> kv2().destroySecret(path()).let { emptyMap<String, Any>() }
+        "kv2_write_metadata" ->
+            kv2().writeMetadata(path(), MetadataChange(customMetadata = environment(step["custom"])))
+                .let { emptyMap<String, Any>() }
+        "kv2_scan" -> names(kv2().scan(path()))
         "move_all" -> client.move(uri(), step.text("to")!!, allVersions = true).let { emptyMap<String, Any>() }
         "kv2_versions" -> versions(kv2().versions(path()))
         "request" -> client.request(step.text("method")!!, path(), plain(step["body"])).use { mapOf("value" to forJson(it.expose())) }

@@ -127,6 +127,9 @@ private func call(_ client: Client, _ step: Value, handles: Log<Kept>) async thr
     case "destroy": try await client.destroy(uri: uri, versions: step["versions"].items.compactMap(\.number))
     case "undelete": try await client.undelete(uri: uri, versions: step["versions"].items.compactMap(\.number))
     case "kv2_destroy_secret": try await kv2.destroySecret(path: path)
+    case "kv2_write_metadata":
+        try await kv2.writeMetadata(path: path, change: MetadataChange(customMetadata: step["custom"].strings))
+    case "kv2_scan": return try describe(await kv2.scan(folder: path))
     case "move_all": try await client.move(fromUri: uri, toUri: step["to"].text, allVersions: true)
     case "kv2_versions": return try describe(await kv2.versions(path: path))
     case "kv2_list": return try describe(await kv2.list(folder: path))

@@ -178,7 +178,7 @@ public class BlockingClient private constructor(@get:JvmSynthetic internal val c
     public fun copy(fromUri: String, toUri: String, overwrite: Boolean = false, allVersions: Boolean = false): Results.Copied =
         blocking { Results.Copied(client.copy(fromUri, toUri, overwrite, allVersions, timeout)) }
 
-    /** Copies like [copy], then soft-deletes the copied versions. */
+    /** Copies like [copy], then soft-deletes the copied versions. A new destination also gets the metadata. */
     @JvmOverloads
     @Throws(BaokitException::class, InterruptedException::class)
     public fun move(fromUri: String, toUri: String, overwrite: Boolean = false, allVersions: Boolean = false): Results.Copied =

@@ -168,7 +168,7 @@ public class Client private constructor(private val native: NativeClient, privat
      * @param alphabet the characters to choose from; letters and digits by default
      * @param mustExist `false` lets the rotation create a missing key or secret, and change its shape
      * @param operationId resumes the rotation that has this id; say again what it rotates to
-     * @param ifOlderThan runs the rotation only if the last one is at least this old, so that any number of processes can call it
+     * @param ifOlderThan runs the rotation only if the last one has 99 % of this age, so that any number of processes can call it
      *   from a timer. Otherwise, its result has `oldVersion == newVersion`
      */
     public fun rotation(
@@ -250,7 +250,7 @@ public class Client private constructor(private val native: NativeClient, privat
         timeout: Duration? = null,
     ): Copied = native.copy(uriText(fromUri), uriText(toUri), overwrite, allVersions, timeout)
 
-    /** Copies like [copy], and then deletes the versions that were copied. The metadata stays. */
+    /** Copies like [copy], and then deletes the versions that were copied. A new destination also gets the metadata. */
     public suspend fun move(
         fromUri: String,
         toUri: String,

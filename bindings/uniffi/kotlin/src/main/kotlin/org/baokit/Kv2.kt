@@ -57,7 +57,10 @@ public class Kv2 internal constructor(private val native: NativeKv2) {
     /** Reads the versions and the settings of a secret. */
     public suspend fun metadata(path: String, timeout: Duration? = null): Metadata = native.metadata(pathText(path), timeout)
 
-    /** Updates a secret's settings and replaces its `custom_metadata`. [cas] is the expected metadata version. */
+    /**
+     * Updates a secret's settings and replaces its `custom_metadata`, except the entries that start with `baokit_`. [cas] is the
+     * expected metadata version.
+     */
     public suspend fun writeMetadata(
         path: String,
         change: MetadataChange,
