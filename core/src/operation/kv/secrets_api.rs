@@ -30,7 +30,7 @@ pub(crate) fn unsupported_by_api_error(what: &str) -> Error {
 fn explain_rejected_rotation(error: Error) -> Error {
     match error.code() {
         Code::InvalidValue => {
-            let reason = "the Secrets API refused the value, which may have another shape than the stored one";
+            let reason = "the Secrets API refused the value, which may contain null, or differ in shape from the old one";
             error.because(reason).caused_by(Cause::RotationChangesShape)
         }
         Code::FragmentNotFound => error.with_advice("correct the key's name; to add a key, use write"),
