@@ -20,10 +20,16 @@ path "secret/subkeys/app/*" { capabilities = ["read"] }
 path "secret/delete/app/*"   { capabilities = ["update"] }
 path "secret/undelete/app/*" { capabilities = ["update"] }
 
+# Delete the stage of a rotation that changes another system (`rotate_applied`, or `baokit rotate --apply`). Otherwise it
+# keeps a copy of the live password. Add one such rule for each of those secrets, here app/db. It replaces the rule for
+# metadata/app/* on this path, so it repeats `read`.
+# path "secret/metadata/app/db.baokit-stage" { capabilities = ["read", "delete"] }
+
 # Only a snapshot can undo the following deletions. Uncomment a rule if the application needs it.
 
 # Destroy versions, such as one whose value has leaked.
 # path "secret/destroy/app/*" { capabilities = ["update"] }
 
 # Destroy a secret with all its versions and metadata. OpenBao merges this with the rule for the same path above.
+# It covers every secret below app/, so don't use it for a stage.
 # path "secret/metadata/app/*" { capabilities = ["delete"] }

@@ -1,5 +1,7 @@
 """Checks the table of docs/guide/policies.md: each row's policy allows its task, and no capability in it is spare.
 
+It also checks the rule for a rotation's stage, which the ready-made policies have as a comment.
+
 The suite `guide` runs this with the Python package, as the root of a real server that has the guide's engines.
 """
 
@@ -10,10 +12,12 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from pathlib import Path
 
-from baokit import BaokitError, Client
+from baokit import BaokitError, Client, Secret, SecretValue
 from baokit.testing import DevServer
 
-PAGE = (Path(__file__).resolve().parents[2] / "docs" / "guide" / "policies.md").read_text()
+ROOT = Path(__file__).resolve().parents[2]
+PAGE = (ROOT / "docs" / "guide" / "policies.md").read_text()
+READY_MADE = ["docs/guide/connect.md", "examples/deploy/policy.hcl"]
 ROW = re.compile(r"^\| \[(.+?)\].* \| (`.*` on `.*`) \|$", re.MULTILINE)
 MOUNTS = ["secret", "openbao+transit:transit", "openbao+pki:pki", "openbao+database:database"]
 FOLDER = "openbao+kv2://secret/app/"
@@ -42,6 +46,34 @@ def write(client: Client, root: Client) -> None:
     client.write(URI, {"token": "one"})
     client.rotate(URI, {"token": "two"})
     client.write(URI, client.read(f"{URI}?version=1").expose())
+
+
+class Steps:
+    """The steps of a rotation whose target accepts every value, unless it is down."""
+
+    def __init__(self, *, is_down: bool = False) -> None:
+        self.is_down = is_down
+
+    def create(self, old: Secret | None, generated: SecretValue) -> dict[str, str]:
+        return {"token": generated.expose_str()}
+
+    def apply(self, old: Secret | None, new: SecretValue) -> None:
+        if self.is_down:
+            raise ConnectionError
+
+    def test(self, new: SecretValue) -> None:
+        pass
+
+    def undo(self, old: Secret | None, new: SecretValue) -> None:
+        pass
+
+
+def rotate_applied(client: Client, root: Client, name: str = "api") -> None:
+    # A failed rotation leaves its stage, which the next one must update.
+    with suppress(BaokitError):
+        client.rotate_applied(FOLDER + name, client.rotation(), Steps(is_down=True))
+    require(client.rotate_applied(FOLDER + name, client.rotation(), Steps()).is_recorded)
+    require(f"{name}.baokit-stage" not in root.list(FOLDER))
 
 
 def list_recursively(client: Client, _: Client) -> None:
@@ -100,6 +132,7 @@ TASKS: dict[str, Task] = {
     "Update or remove one key": lambda client, _: (client.write(f"{URI}#user", "app"), client.patch(URI, {"token": None})),
     "Change keys with `patch()`": lambda client, _: client.patch(URI, {"user": "app", "token": None}),
     "Rotate with crash recovery": lambda client, _: require(client.rotate_with(f"{URI}#token", client.rotation()).is_recorded),
+    "Rotate with `rotate_applied()`": rotate_applied,
     "List a folder": lambda client, _: require("api" in client.list(FOLDER)),
     "List recursively, or search by name": list_recursively,
     "List the keys of a secret": lambda client, _: client.kv2("secret").subkeys("app/api"),
@@ -175,6 +208,32 @@ def check_row(root: Client, url: str, title: str, grants: list[Grant]) -> Iterat
             yield f"{title}: it doesn't need {' on '.join(grant)}"
 
 
+def check_stage_rule(root: Client, url: str, file: str) -> Iterator[str]:
+    """Checks that the commented rule removes the stage of app/db, and lets the token erase nothing else."""
+
+    def rotate(client: Client, root: Client) -> None:
+        if "db" in root.list(FOLDER):
+            root.kv2("secret").destroy_secret("app/db")
+        root.write(f"{FOLDER}db", {"token": "old"})
+        rotate_applied(client, root, "db")
+
+    def inspect_stage(client: Client, root: Client) -> None:
+        root.write(f"{FOLDER}db.baokit-stage", {"token": "staged"})
+        client.metadata(f"{FOLDER}db.baokit-stage")
+
+    text = (ROOT / file).read_text()
+    shipped = "\n".join(re.findall(r"^path .+$", text, re.MULTILINE))
+    uncommented = "\n".join([shipped, *re.findall(r'^# (path "\S+\.baokit-stage" .+)$', text, re.MULTILINE)])
+    if allows(root, url, shipped, rotate):
+        yield f"{file}: the stage is removed without its rule"
+    if not allows(root, url, uncommented, rotate):
+        yield f"{file}: no commented rule removes the stage"
+    if not allows(root, url, uncommented, inspect_stage):
+        yield f"{file}: the stage's rule hides `read` on its metadata"
+    if allows(root, url, uncommented, TASKS["Destroy a whole secret"]):
+        yield f"{file}: the stage's rule allows destroying a secret"
+
+
 def problems() -> Iterator[str]:
     rows = {title: parse(cell) for title, cell in ROW.findall(PAGE)}
     if rows.keys() != TASKS.keys():
@@ -195,6 +254,8 @@ def problems() -> Iterator[str]:
             yield from check_row(root, url, title, grants)
             if allows(root, url, read_only, TASKS[title]) != (title in READ_ONLY):
                 yield f"{title}: the read-only policy must {'allow' if title in READ_ONLY else 'deny'} it"
+        for file in READY_MADE:
+            yield from check_stage_rule(root, url, file)
 
 
 if __name__ == "__main__":

@@ -2,6 +2,7 @@
 
 import base64
 import json
+import os
 import shlex
 import sys
 import tempfile
@@ -88,7 +89,7 @@ def approle_login(tree: Path = ROOT) -> list[str]:
 
 
 def _tasks(part: Part, devserver: Path, rust: Path, folder: Path, env: dict[str, str]) -> None:
-    """Runs the task guides' Python, JavaScript and Rust in a clone, and checks the table of policies."""
+    """Runs the task guides' Python, JavaScript and Rust in a clone, and checks the policies and AppRoles."""
     # Node finds the clone's npm package only if it doesn't follow the link to the checkout.
     tasks = folder / TASKS.relative_to(ROOT)
     with server_with_engines(part, folder) as root:
@@ -105,6 +106,9 @@ def _tasks(part: Part, devserver: Path, rust: Path, folder: Path, env: dict[str,
                     _compiled(part, source, command, env | root, folder)
         policies: list[str | Path] = [sys.executable, ROOT / "tests" / "docs" / "guide_policies.py"]
         part.check("the table of docs/guide/policies.md", policies, timeout=120, env=env | root)
+        approles: list[str | Path] = [sys.executable, ROOT / "tests" / "docs" / "guide_approles.py"]
+        path = {"PATH": f"{servers.BAO.parent}{os.pathsep}{os.environ['PATH']}"}
+        part.check("the manual's AppRoles", approles, timeout=120, env=root | path)
 
 
 @contextmanager

@@ -36,7 +36,7 @@ BEFORE = {
 }
 # Commands that run before one line of a block.
 BEFORE_LINE = {
-    "ha-cluster snapshot --url": "issue_credentials\n",
+    "ha-cluster snapshot --url": "check_timer_secret_id\nissue_credentials\n",
     "ha-cluster restore --url": "replace_credentials\n",
     "ha-cluster rotate-certs --url": "check_restored_credentials\n",
     # Simulate the disaster.

@@ -140,7 +140,7 @@ MORE = {
     # It mostly waits, but for the npm package. The idle lane takes it over when it runs out of suites.
     "guide": Suite(
         part_guide.guide, "javascript", "OpenBao HAProxy Node jq",
-        CLUSTER + PYTHON + JS + "*.md examples tests/docs/guide_policies.py", BUSY,
+        CLUSTER + PYTHON + JS + "*.md examples tests/docs/guide_policies.py tests/docs/guide_approles.py", BUSY,
     ),
     "npm-build": Suite(part_wasm.npm_build, "javascript", "Node", JS, BACKGROUND),
     "edge-build": Suite(part_edge.edge_build, "javascript", "", EDGE, BACKGROUND),

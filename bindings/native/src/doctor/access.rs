@@ -22,6 +22,8 @@ const LONG_LIVED: i64 = 7 * DAY;
 /// The path prefixes that KVv2 serves under its mount.
 const KV2: [&str; 8] = ["data", "metadata", "delete", "undelete", "destroy", "subkeys", "detailed-metadata", "config"];
 
+const SNAPSHOT_PATH: &str = "sys/storage/raft/snapshot";
+
 /// How to revoke a root token without a lockout.
 const REVOKE_ROOT: &str = "\
     first set up an administrator's login: since OpenBao 2.6, unseal keys can't generate a root token without one\n\
@@ -219,7 +221,8 @@ fn check_role(role: &Role, facts: &Facts) -> Vec<Finding> {
     } else {
         let endless =
             facts.secret_ids.iter().filter(|(of, id)| *of == role.path && id.expiration_time.is_none()).count();
-        if role.secret_id_ttl == 0 || endless > 0 {
+        // Backups would end silently with an expired secret ID, and a snapshot is useless without the unseal keys.
+        if (role.secret_id_ttl == 0 || endless > 0) && !only_reads_snapshots(role, facts) {
             let fix = format!(
                 "bao write {path} secret_id_ttl=720h\nthen give the application a new one: bao write -f {path}/secret-id\n\
                  and remove the old one: bao write {path}/secret-id-accessor/destroy secret_id_accessor=ACCESSOR"
@@ -252,4 +255,14 @@ fn check_role(role: &Role, facts: &Facts) -> Vec<Finding> {
         }
     }
     found
+}
+
+/// Returns `true` if the role's policies, apart from `default`, are all known and grant only `read` on snapshots.
+fn only_reads_snapshots(role: &Role, facts: &Facts) -> bool {
+    let names = role.token_policies.iter().flatten().map(|name| name.to_lowercase()).filter(|name| name != "default");
+    let policies: Option<Vec<Vec<Rule>>> = names
+        .map(|name| facts.policies.iter().find(|(known, _)| *known == name).and_then(|(_, text)| policy::parse(text)))
+        .collect();
+    let rules = policies.unwrap_or_default().concat();
+    !rules.is_empty() && rules.iter().all(|rule| rule.path == SNAPSHOT_PATH && rule.capabilities == ["read"])
 }

@@ -261,6 +261,32 @@ fn checks_report_broken_setups_and_pass_healthy_one() {
 }
 
 #[test]
+fn secret_id_may_be_endless_if_its_role_only_reads_snapshots() {
+    const SNAPSHOT: &str = r#"path "sys/storage/raft/snapshot" { capabilities = ["read"] }"#;
+    let is_reported = |names: &[&str], policy: &str| {
+        let mut changed = healthy();
+        changed["policies"][0] = json!(["snapshot", policy]);
+        changed["roles"][0]["token_policies"] = json!(names);
+        changed["roles"][0]["secret_id_ttl"] = json!(0);
+        changed["secret_ids"][0][1]["expiration_time"] = json!("0001-01-01T00:00:00Z");
+        facts(changed).report().findings.iter().any(|finding| finding.code == "SECRET_ID_ENDLESS")
+    };
+    assert!(!is_reported(&["snapshot"], SNAPSHOT));
+    assert!(!is_reported(&["default", "Snapshot"], SNAPSHOT));
+
+    for names in [&["snapshot", "app"][..], &["snapshot", "unread"], &["default"], &[]] {
+        assert!(is_reported(names, SNAPSHOT), "{names:?}");
+    }
+    // `update` restores a snapshot.
+    let restores = SNAPSHOT.replace(r#""read""#, r#""read", "update""#);
+    let glob = SNAPSHOT.replace("snapshot", "*");
+    let reads_secrets = format!("{SNAPSHOT}\npath \"secret/data/app\" {{ capabilities = [\"read\"] }}");
+    for policy in [&restores, &glob, &reads_secrets, "path {", ""] {
+        assert!(is_reported(&["snapshot"], policy), "{policy}");
+    }
+}
+
+#[test]
 fn report_sorts_by_severity_and_truncates_repeats() {
     let mut changed = healthy();
     let text = "path \"secret/app/*\" { capabilities = [\"read\"] }";
