@@ -180,7 +180,7 @@ def simulation(part: Part) -> None:
     part.check("tokens", [*command, "500", "--tokens"], expect=says("500 seeds, 0 violations"), env=env)
     part.check("overload", [*command, "100", "--overload"], expect=says("100 seeds, 0 violations"), env=env)
     matrix = [*command[:-1], "--stalls"]
-    part.check("recovery from stalls", matrix, expect=says("324 cells, 32 uncured, 0 unexpected"), env=env)
+    part.check("recovery from stalls", matrix, expect=says("396 cells, 36 uncured, 0 unexpected"), env=env)
     search = [*command[:-1], "--exhaustive=1"]
     part.check("every placement of one fault", search, env=env)
 

@@ -13,9 +13,9 @@ from itertools import product
 
 import small_node
 from children import CannotRun
-from measuring import Figure, failures, read_until, recovery, sleep_until, warm_up
+from measuring import Figure, Reader, failures, read_until, recovery, sleep_until, warm_up
 from raft_cluster import Cluster
-from replicas import PATH, Baokit, Hvac, Replica, provision, timed
+from replicas import PATH, Baokit, Hvac, MissingReader, Replica, provision, timed
 
 # Requests per second and node.
 CAPACITY = 15
@@ -31,10 +31,13 @@ TIME_BEFORE_STALL = 2
 RECOVERY_WINDOW = 5
 
 
-def audit_stall(seconds: int, cluster: Cluster, library: type[Replica], token: str) -> Iterator[Figure]:
+def audit_stall(
+    seconds: int, cluster: Cluster, library: type[Replica], token: str, *, is_missing: bool = False
+) -> Iterator[Figure]:
     """Stalls the audit device while readers use 60 % of a node's capacity."""
-    readers = [library(cluster.url, token) for _ in range(READERS)]
-    warm_up(readers)
+    replicas = [library(cluster.url, token) for _ in range(READERS)]
+    warm_up(replicas)
+    readers: list[Reader] = [MissingReader(replica) if is_missing else replica for replica in replicas]
     audited_before = cluster.drain()
     cluster.limit(CAPACITY)
     start = time.monotonic()
@@ -106,6 +109,7 @@ def _token_count(cluster: Cluster) -> int:
 
 CASES: dict[str, Callable[[Cluster, type[Replica], str], Iterator[Figure]]] = {
     **{f"audit-{seconds}": partial(audit_stall, seconds) for seconds in (3, 6, 12)},
+    "audit-6-missing": partial(audit_stall, 6, is_missing=True),
     **{f"disk-{seconds}": partial(disk_stall, seconds, READERS) for seconds in (6, 12)},
     # On a busy machine, the retries of 100 readers can delay the write's retry beyond a short stall, which hides the deadlock.
     "disk-6-few": partial(disk_stall, 6, 40),

@@ -2,13 +2,14 @@
 
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from typing import NamedTuple
 
 import hvac
 import servers
 from raft_cluster import Cluster
 
-from baokit import Client
+from baokit import BaokitError, Client
 
 ROLE_ID = "app"
 SECRET_ID = "app-secret-id"
@@ -53,6 +54,13 @@ class Baokit:
     def read(self) -> None:
         self._client.read(URI)
 
+    def read_missing(self) -> None:
+        try:
+            self._client.read(f"{URI}-missing")
+        except BaokitError as error:
+            if error.code != "SECRET_NOT_FOUND":
+                raise
+
     def write(self) -> None:
         self._client.write(URI, {"password": "second"})
 
@@ -68,6 +76,10 @@ class Hvac:
         self._log_in()
         self._client.secrets.kv.v2.read_secret_version(PATH, raise_on_deleted_version=True)
 
+    def read_missing(self) -> None:
+        with suppress(hvac.exceptions.InvalidPath):
+            self._client.secrets.kv.v2.read_secret_version(f"{PATH}-missing", raise_on_deleted_version=True)
+
     def write(self) -> None:
         self._client.secrets.kv.v2.create_or_update_secret(PATH, {"password": "second"})
 
@@ -77,6 +89,15 @@ class Hvac:
 
 
 Replica = Baokit | Hvac
+
+
+class MissingReader(NamedTuple):
+    """Reads a secret that doesn't exist. The read succeeds if the replica reports it as missing."""
+
+    replica: Replica
+
+    def read(self) -> None:
+        self.replica.read_missing()
 
 
 class Call(NamedTuple):

@@ -256,6 +256,21 @@ fn health_and_pinned_calls_bypass_open_circuit_without_closing_it() {
 }
 
 #[test]
+fn not_found_closes_the_leaders_circuit_unless_a_proxy_sent_it() {
+    let pause_after = |not_found: fn() -> Reply| {
+        let mut replies = [errors(500, NO_LEADER), not_found()].into_iter();
+        let (world, client) = World::new(move |seen| replies.next().unwrap_or_else(|| serve(seen))).and_client(1);
+        world.run(client.kv2_write("secret", "app", &data(), Some(1))).unwrap_err();
+        world.run(write(&client)).unwrap();
+        let changes: Vec<_> =
+            world.seen().iter().filter(|seen| seen.method != Method::Get).map(|seen| seen.at).collect();
+        changes[2] - changes[1]
+    };
+    assert!(pause_after(scenario::nothing) < SECOND / 10);
+    assert!(pause_after(|| raw(404, "text/plain", b"404 page not found".to_vec())) > SECOND / 10);
+}
+
+#[test]
 fn close_wakes_operations_waiting_for_recovery() {
     let (world, client) = World::new(|_| connect()).and_client(1);
     let results = world.run_all((0..10).map(|i| {

@@ -89,7 +89,7 @@ pub(crate) fn main() -> ExitCode {
         tokens: all.tokens,
         without: all.without,
         all: all.all,
-        traced: false,
+        ..Plan::default()
     };
     if let Some(seed) = all.seed {
         return replay(seed, plan);

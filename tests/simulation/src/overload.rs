@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use baokit_core::config::Credential;
 use baokit_core::uri::Provider;
-use baokit_core::{Client, Result, Settings};
+use baokit_core::{Client, Code, Result, Settings};
 
 use crate::balancer::BALANCER;
 use crate::cluster::node::address;
@@ -22,6 +22,7 @@ use crate::run::Plan;
 use crate::world::{ClientState, World};
 
 const URI: &str = "openbao+kv2://secret/app";
+const MISSING: &str = "openbao+kv2://secret/missing";
 
 /// The readers' load is 60 % of one node's capacity.
 const CAPACITY_PER_SECOND: u32 = 15;
@@ -69,6 +70,8 @@ struct Scenario {
     layout: Layout,
     clients: u32,
     incident: Incident,
+    /// The secret that the clients read during the incident.
+    uri: &'static str,
 }
 
 impl Scenario {
@@ -82,6 +85,7 @@ impl Scenario {
             layout: random.pick(&[Layout::OneNode, Layout::Balancer, Layout::List]).copied().unwrap_or(Layout::OneNode),
             clients: random.pick(&[40, 100, 150]).copied().unwrap_or(100),
             incident,
+            uri: if random.chance(0.25) { MISSING } else { URI },
         }
     }
 
@@ -139,13 +143,13 @@ impl Fleet {
     fn read_through_stall(&self, duration: Duration, everywhere: bool) {
         let world = &self.world;
         self.set_service_time(Duration::from_secs(1) / CAPACITY_PER_SECOND);
-        self.read(self.scenario.clients, WARM_UP_INTERVAL);
+        self.read(URI, self.scenario.clients, WARM_UP_INTERVAL);
 
         let start = world.now();
         let stalled = if everywhere { world.profile.nodes } else { 1 };
         world.cluster.borrow_mut().nodes.iter_mut().take(stalled).for_each(|node| node.queue.stall(start, duration));
         let reads = READS_PER_SECOND * LOAD_DURATION.as_secs() as u32;
-        self.read(reads, Duration::from_secs(1) / READS_PER_SECOND);
+        self.read(self.scenario.uri, reads, Duration::from_secs(1) / READS_PER_SECOND);
 
         let end = start.saturating_add(LOAD_DURATION);
         let backlog = world.cluster.borrow().nodes.iter().map(|node| node.queue.backlog(end)).max().unwrap_or_default();
@@ -165,7 +169,7 @@ impl Fleet {
     fn start_together(&self, duration: Duration) {
         let clients = self.scenario.clients;
         self.set_service_time(duration / clients);
-        self.read(clients, Duration::ZERO);
+        self.read(self.scenario.uri, clients, Duration::ZERO);
         let logins = self.count_requests(|sent| sent.request_line.ends_with("/login"));
         if logins != clients {
             self.world.violate(Invariant::AddedLoad, format!("{clients} clients sent {logins} logins"));
@@ -176,15 +180,18 @@ impl Fleet {
         self.world.cluster.borrow_mut().nodes.iter_mut().for_each(|node| node.queue.service_time = time);
     }
 
-    /// Starts `count` reads, one per `interval` and by each client in turn, and runs them to their end.
-    fn read(&self, count: u32, interval: Duration) {
+    /// Starts `count` reads of `uri`, one per `interval` and by each client in turn, and runs them to their end.
+    fn read(&self, uri: &'static str, count: u32, interval: Duration) {
         self.unfinished.set(count);
+        let expected_error = (uri == MISSING).then_some(Code::SecretNotFound);
         for (index, client) in (0..count).zip(self.clients.iter().cloned().cycle()) {
             let world = self.world.clone();
             let unfinished = self.unfinished.clone();
             self.world.executor.spawn(async move {
                 world.clock.sleep(interval * index).await;
-                if let Err(error) = client.read(URI).await {
+                if let Err(error) = client.read(uri).await
+                    && Some(error.code()) != expected_error
+                {
                     world.violate(Invariant::OverloadFailure, format!("read {index}: {error}"));
                 }
                 unfinished.set(unfinished.get() - 1);

@@ -63,6 +63,9 @@ pub(crate) struct Plan {
     pub(crate) all: bool,
     /// Whether to record a trace.
     pub(crate) traced: bool,
+    /// Whether `destroy` omits its read of the metadata. Some regression seeds need that to reach their failure, because
+    /// each request changes the rest of a run.
+    pub(crate) unchecked_destroy: bool,
 }
 
 impl Plan {

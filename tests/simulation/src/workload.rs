@@ -59,6 +59,7 @@ pub(crate) struct User {
     deadline: Duration,
     /// Whether the client has a cache.
     is_cached: bool,
+    unchecked_destroy: bool,
     random: RefCell<Random>,
     /// The last seen version of each key.
     known: RefCell<Vec<u64>>,
@@ -110,6 +111,7 @@ impl User {
             client: plan.apply_to(Client::new(host, settings)),
             deadline: profile.deadline,
             is_cached: cache.is_some(),
+            unchecked_destroy: plan.unchecked_destroy,
             random: RefCell::new(random),
             known: RefCell::new(vec![0; world.profile.keys_and_spares()]),
         }))
@@ -251,7 +253,8 @@ impl User {
             world.history.borrow_mut().partitions.insert(op.0, partition);
         }
         let (external, watcher) = (Database::new(world, &name), Watcher::new(world, op));
-        let task = Task { key: &name, mark: &mark, partition, external, watcher };
+        let task =
+            Task { key: &name, mark: &mark, partition, external, watcher, unchecked_destroy: self.unchecked_destroy };
         let work = Box::pin(operations::execute(&self.client, &kind, &task));
         let outcome = TrackedOp { user: self, op, polls: 0, dropped_at, crashed_at, work }.await;
         match (&outcome, self.known.borrow_mut().get_mut(key)) {

@@ -175,13 +175,17 @@ impl<'a> Case<'a> {
         }
     }
 
-    /// Returns `true` if the entry at `pos` is a write that was sent before its key was purged. That is a known limit of
-    /// OpenBao's `cas`, which compares only the version number, and docs/writes.md describes it.
+    /// Returns `true` if the entry at `pos` is a write that was sent before its key was purged, or a snapshot was
+    /// restored. Both reuse version numbers. That is a known limit of OpenBao's `cas`, which compares only the number,
+    /// and docs/writes.md describes it.
     pub(crate) fn is_write_from_before_purge(&self, pos: usize) -> bool {
         let sent = self.log.get(pos).and_then(|entry| self.history.sent.get(entry.by?.0));
         let Some(((key, ..), sent)) = self.wrote(pos).zip(sent) else { return false };
         let mut in_flight = self.log.iter().take(pos).skip(sent.length);
-        in_flight.any(|entry| matches!(&entry.effect, Effect::Gone { key: purged } if purged == key))
+        in_flight.any(|entry| match &entry.effect {
+            Effect::Gone { key: purged } => purged == key,
+            effect => matches!(effect, Effect::Restored { .. }),
+        })
     }
 
     /// Returns `true` if the log entry at `pos` wrote `version` of `key`.

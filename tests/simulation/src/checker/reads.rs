@@ -62,7 +62,10 @@ pub(super) fn check(it: &CheckedOp<'_, '_>) {
 fn own_destruction(it: &CheckedOp<'_, '_>, written: usize) -> Option<usize> {
     let (key, version, _) = it.case.wrote(written)?;
     let destroys = it.case.operations().filter(|CheckedOp { op, .. }| {
-        let is_earlier = op.outcome == Outcome::Done && op.end.is_some_and(|end| end < it.op.start);
+        // `destroy` reports a missing secret or version only after its request was acknowledged.
+        let is_acknowledged =
+            op.outcome == Outcome::Done || matches!(op.code(), Some("SECRET_NOT_FOUND" | "VERSION_NOT_FOUND"));
+        let is_earlier = is_acknowledged && op.end.is_some_and(|end| end < it.op.start);
         is_earlier && op.client == it.op.client && op.key == key && op.kind == Kind::Destroy(version)
     });
     let mut entries = destroys.flat_map(|other| other.entries().filter(move |(pos, ..)| *pos < other.op.end_length));

@@ -35,6 +35,8 @@ const UNCURED: &[(Source, Layout, u64, u64)] = &[
     (Source::KeptUsers, Layout::List, 5, 12),
     (Source::KeptUsers, Layout::List, 30, 12),
     (Source::Cache, Layout::List, 30, 60),
+    (Source::MissingReads, Layout::Balancer, 30, 30),
+    (Source::MissingReads, Layout::List, 2, 30),
 ];
 
 #[derive(Clone, Copy, Debug)]

@@ -22,6 +22,9 @@ const HISTORIES: &str = "
     x commits 1, a write, x wipes, x commits 1, a sends cas=1, a lands 2, a commits 3, a -> 3 | duplicate-version
     x commits 1, a write, a sends cas=1, x wipes k1, a lands 2, a commits 3, a -> 3 | duplicate-version
     x commits 1, a write, a sends cas=1, x wipes, x commits 1, a lands 2, a commits 3 4, a -> 4 | duplicate-version
+    // The same holds for a restore, which also reuses version numbers.
+    x commits 1, a write, a sends cas=1, x restores 2, a lands 2, a commits 3, a -> 3
+    x commits 1, a write, x restores 2, a sends cas=1, a lands 2, a commits 3, a -> 3 | duplicate-version
     // A read is stale only relative to what its own client has seen.
     x commits 1 2, a read -> 2, o read -> 1
     x commits 1 2, a read -> 2, b read -> 1 | stale-read
@@ -46,6 +49,7 @@ const HISTORIES: &str = "
     x commits 1, a read 1 for=0, a sends, a -> 1, b destroy 1, b destroys 1, b -> done, c read 1 for=0 -> 1 | destroyed-read
     x commits 1, a destroy 1, b read, a destroys 1, a -> done, b -> 1
     x commits 1, a destroy 1, a destroys 1, a -> INDETERMINATE, b read -> 1
+    x commits 1, a destroy 1, a destroys 1, a -> VERSION_NOT_FOUND, b read -> 1 | destroyed-read
     x commits 1, a destroy 1, a destroys 1, a -> done, x restores 2, b read -> 1
     // The same holds for a value that one of its reads has found destroyed.
     x commits 1, o destroy 1, o destroys 1, o -> done, a read -> SECRET_DESTROYED, b read -> 1 | destroyed-read

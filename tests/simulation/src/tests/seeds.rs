@@ -19,6 +19,11 @@ fn fingerprint(seed: u64) -> (u64, usize) {
     (hasher.finish(), report.trace.len())
 }
 
+/// Returns the plan of the regression seeds that were found with a `destroy` of one request.
+fn with_unchecked_destroy() -> Plan {
+    Plan { unchecked_destroy: true, ..Plan::default() }
+}
+
 #[test]
 fn trace_is_determined_by_seed() {
     for seed in 1..20 {
@@ -72,21 +77,29 @@ fn search_for_the_leader_waits_for_a_slow_connection() {
 /// In this run, a Worker's search for the leader has less time left than its usual pause.
 #[test]
 fn search_for_the_leader_uses_its_whole_deadline() {
-    assert_eq!(run(1300, &Plan::default()).violations, []);
+    assert_eq!(run(1300, &with_unchecked_destroy()).violations, []);
 }
 
 /// In these runs, a load balancer sends several requests of a strong read to a deposed leader.
 #[test]
 fn deposed_leader_does_not_decide_a_strong_read() {
     for seed in [861_003_487, 861_004_405, 861_009_476, 861_013_575, 861_017_917, 861_045_309, 970_025_160] {
-        assert_eq!(run(seed, &Plan::default()).violations, [], "seed {seed}");
+        assert_eq!(run(seed, &with_unchecked_destroy()).violations, [], "seed {seed}");
+    }
+}
+
+/// In these runs, the leader's circuit is open when an outage ends, and the next reads are of a missing secret.
+#[test]
+fn not_found_closes_the_circuit() {
+    for seed in [2_027_010_945_844, 7_120_514_069] {
+        assert_eq!(run(seed, &with_unchecked_destroy()).violations, [], "seed {seed}");
     }
 }
 
 /// In this run, a restored snapshot reverts a rotation's record to `begun`, and another rotation then stages its value.
 #[test]
 fn resumed_rotation_finds_its_version_beside_another_staged_value() {
-    assert_eq!(run(970_011_549, &Plan::default()).violations, []);
+    assert_eq!(run(970_011_549, &with_unchecked_destroy()).violations, []);
 }
 
 /// In these runs, a write is delayed until its secret or its rotation's stage has been purged, and still passes `cas`.
@@ -94,7 +107,7 @@ fn resumed_rotation_finds_its_version_beside_another_staged_value() {
 fn write_from_before_a_purge_is_a_known_limit() {
     for seed in [7_122_008_277, 5_102_202_197] {
         let mut random = Random::new(seed);
-        let (world, violations) = play(Profile::draw(&mut random), random, &Plan::default());
+        let (world, violations) = play(Profile::draw(&mut random), random, &with_unchecked_destroy());
         let (cluster, history) = (world.cluster.borrow(), world.history.borrow());
         let case = Case::new(cluster.era, world.profile.nodes, &cluster.log, &history);
         assert!((0..cluster.log.len()).any(|pos| case.is_write_from_before_purge(pos)), "seed {seed} has changed");
@@ -106,7 +119,7 @@ fn write_from_before_a_purge_is_a_known_limit() {
 #[test]
 fn earliest_replacement_of_a_token_is_not_reported_as_a_needless_login() {
     for seed in [2_027_010_411_605, 2_027_010_447_564] {
-        assert_eq!(run(seed, &Plan::default()).violations, [], "seed {seed}");
+        assert_eq!(run(seed, &with_unchecked_destroy()).violations, [], "seed {seed}");
     }
 }
 
