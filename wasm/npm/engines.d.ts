@@ -122,7 +122,7 @@ export interface RotationSteps {
 /** Steps that also build the new secret, for alternating users or for keys that a provider issues. */
 export interface CreatingRotationSteps extends RotationSteps {
   /**
-   * Returns the whole new secret, usually with `generated.expose()` as its password. It runs under the lease, and only if the
+   * Returns the secret or its changed keys, with `generated.expose()` as its password. It runs under the lease, and only if the
    * URI has no `#key` and the rotation has no `value`.
    */
   create(old: Secret | null, generated: SecretValue): object | PromiseLike<object>;

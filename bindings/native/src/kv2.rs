@@ -235,7 +235,7 @@ impl Kv2 {
         boxed::kv2_undelete(&self.client, &self.mount, path, versions).await
     }
 
-    /// Permanently destroys the data of `versions`. Like OpenBao, ignores versions that don't exist.
+    /// Permanently destroys the data of `versions`. Fails afterwards if the secret is missing, or a version was never written.
     ///
     /// Endpoint: `POST mount/destroy/path`. It is idempotent, so it is retried if the response is lost.
     ///

@@ -77,7 +77,7 @@ impl Client {
 
     /// Runs a rotation that also changes an external system. The secret is written only after `steps` have applied and
     /// tested the new value. If one of them fails, the change is undone and the call fails with `ROTATION_FAILED`.
-    /// `create` builds the whole new secret.
+    /// `create` builds the new secret or its changed keys.
     #[uniffi::method(default(timeout = None, create = None))]
     pub async fn rotate_applied(
         &self,

@@ -28,7 +28,7 @@ pub trait RotationSteps: Send + Sync {
 #[uniffi::export(with_foreign)]
 #[async_trait::async_trait]
 pub trait CreateStep: Send + Sync {
-    /// Returns the whole new secret.
+    /// Returns the new secret or its changed keys.
     async fn create(&self, old: Option<Arc<Secret>>, generated: Arc<SecretValue>) -> Result<Value, StepError>;
 }
 

@@ -392,9 +392,18 @@ pub(crate) fn change_versions(at: SecretLocation<'_>, change: VersionChange, ver
     .map(Call::with_forwarding_hint)
 }
 
-/// `POST sys/capabilities-self`: returns `true` if the token has the capability `patch` for the secret's data.
+/// What a token may do with one path.
+pub(crate) struct Capabilities(Vec<String>);
+
+impl Capabilities {
+    pub fn allow(&self, capability: &str) -> bool {
+        self.0.iter().any(|name| name == capability || name == "root")
+    }
+}
+
+/// `POST sys/capabilities-self`: returns the token's capabilities for the secret's data.
 /// `namespace` is the secret's namespace, relative to the namespace that the request is sent to.
-pub(crate) fn may_patch_call(namespace: &str, at: SecretLocation<'_>) -> Result<Call<bool>> {
+pub(crate) fn capabilities(namespace: &str, at: SecretLocation<'_>) -> Result<Call<Capabilities>> {
     let path = if namespace.is_empty() { at.data_path() } else { format!("{namespace}/{}", at.data_path()) };
     let path = percent_decode_str(&path).decode_utf8_lossy();
     let fields = [("paths", [&*path])];
@@ -404,9 +413,6 @@ pub(crate) fn may_patch_call(namespace: &str, at: SecretLocation<'_>) -> Result<
         "/v1/sys/capabilities-self".to_owned(),
         RetrySafety::Harmless,
         &body,
-        |spec, response| {
-            let capabilities: Vec<String> = response.field(spec, "capabilities")?;
-            Ok(capabilities.iter().any(|name| name == "patch" || name == "root"))
-        },
+        |spec, response| response.field(spec, "capabilities").map(Capabilities),
     )
 }

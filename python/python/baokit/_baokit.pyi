@@ -237,7 +237,8 @@ class AsyncClient:
         """
     async def move(self, /, from_uri: str, to_uri: str, *, overwrite: bool | None = None, all_versions: bool | None = None, timeout: float | timedelta | None = None) -> Copied:
         """
-        Copies a secret like copy, then soft-deletes the copied versions at the source.
+        Copies a secret like copy, then soft-deletes the copied versions at the source. A new destination also
+        gets the metadata.
         """
     def observe(self, /, observer: Observer) -> None:
         """
@@ -286,8 +287,7 @@ class AsyncClient:
         Replaces a value. Fails with CAS_CONFLICT if another writer changed the secret concurrently.
 
         The key or secret must exist, and keep its shape: INVALID_VALUE refuses None, a string that would become
-        empty or another type, and a secret that lacks one of its keys. must_exist=False checks neither. Nor
-        does a Secrets API, so must_exist=True fails there with NOT_SUPPORTED.
+        empty or another type, and a secret that lacks one of its keys. must_exist=False checks neither.
         """
     async def rotate_applied(self, /, uri: str, rotation: Rotation, steps: RotationSteps, *, timeout: float | timedelta | None = None) -> Rotated:
         """
@@ -497,9 +497,9 @@ class AsyncKv2:
     async def write_metadata(self, /, path: str, *, cas: int | None = None, timeout: float | timedelta | None = None, **change: Unpack[MetadataChange]) -> None:
         """
         Writes the metadata of a secret: max_versions, cas_required, metadata_cas_required, delete_version_after
-        (in seconds) and custom_metadata, which is replaced as a whole. Omitted fields are unchanged. If cas is
-        given, it must match the metadata's own version. allow_unguarded permits the write on servers that don't
-        support this check.
+        (in seconds) and custom_metadata, which is replaced except for the entries that start with baokit_.
+        Omitted fields are unchanged. If cas is given, it must match the metadata's own version. allow_unguarded
+        permits the write on servers that don't support this check.
         """
 
 @final
@@ -890,7 +890,8 @@ class Client:
         """
     def move(self, /, from_uri: str, to_uri: str, *, overwrite: bool | None = None, all_versions: bool | None = None, timeout: float | timedelta | None = None) -> Copied:
         """
-        Copies a secret like copy, then soft-deletes the copied versions at the source.
+        Copies a secret like copy, then soft-deletes the copied versions at the source. A new destination also
+        gets the metadata.
         """
     def observe(self, /, observer: Observer) -> None:
         """
@@ -939,8 +940,7 @@ class Client:
         Replaces a value. Fails with CAS_CONFLICT if another writer changed the secret concurrently.
 
         The key or secret must exist, and keep its shape: INVALID_VALUE refuses None, a string that would become
-        empty or another type, and a secret that lacks one of its keys. must_exist=False checks neither. Nor
-        does a Secrets API, so must_exist=True fails there with NOT_SUPPORTED.
+        empty or another type, and a secret that lacks one of its keys. must_exist=False checks neither.
         """
     def rotate_applied(self, /, uri: str, rotation: Rotation, steps: RotationSteps, *, timeout: float | timedelta | None = None) -> Rotated:
         """
@@ -1202,9 +1202,9 @@ class Kv2:
     def write_metadata(self, /, path: str, *, cas: int | None = None, timeout: float | timedelta | None = None, **change: Unpack[MetadataChange]) -> None:
         """
         Writes the metadata of a secret: max_versions, cas_required, metadata_cas_required, delete_version_after
-        (in seconds) and custom_metadata, which is replaced as a whole. Omitted fields are unchanged. If cas is
-        given, it must match the metadata's own version. allow_unguarded permits the write on servers that don't
-        support this check.
+        (in seconds) and custom_metadata, which is replaced except for the entries that start with baokit_.
+        Omitted fields are unchanged. If cas is given, it must match the metadata's own version. allow_unguarded
+        permits the write on servers that don't support this check.
         """
 
 @final
@@ -1656,7 +1656,7 @@ class _Enforcer:
         """
         Reads a secret or one key of it. With `shares_cache`, all permitted callers share the client's cache entries.
         """
-    def rotate(self, /, uri: str, value: Value, caller: Any) -> Coroutine[Any, Any, dict[str, Any]]:
+    def rotate(self, /, uri: str, value: Value, must_exist: bool | None, caller: Any) -> Coroutine[Any, Any, dict[str, Any]]:
         """
         Replaces a secret or one key of it.
         """

@@ -47,7 +47,7 @@ pub async fn execute(client: &Client, arguments: &Arguments) -> Result<()> {
     let mut changes_target = false;
     // A Secrets API may not use KVv2, or show its metadata.
     if !client.settings().is_via_secrets_api() {
-        let rotations = Rotations::since(&restored, &keys);
+        let rotations = Rotations::since(&restored, base.version, &keys);
         rotations.require_no_steps(&uri, &restored)?;
         note.push_str(&rotations.describe());
         // Restoring a deleted secret replaces no value, so only a later rotation can have changed its target.
@@ -81,11 +81,11 @@ struct Rotations<'a> {
 }
 
 impl<'a> Rotations<'a> {
-    fn since(restored: &Secret, changed: &'a [(Difference, String)]) -> Self {
+    fn since(restored: &Secret, newest: u64, changed: &'a [(Difference, String)]) -> Self {
         let names = changed.iter().map(|(_, key)| key.as_str());
         Self {
-            keys: names.filter(|key| Rotation::was_rotated_since(restored, Some(key))).collect(),
-            is_whole: Rotation::was_rotated_since(restored, None),
+            keys: names.filter(|key| Rotation::was_rotated_since(restored, newest, Some(key))).collect(),
+            is_whole: Rotation::was_rotated_since(restored, newest, None),
         }
     }
 

@@ -81,7 +81,7 @@ fn moves_keep_the_guard_of_a_rotation_with_steps_and_copies_do_not() {
 }
 
 #[test]
-fn move_names_the_capability_that_its_metadata_needs() {
+fn move_takes_only_the_data_if_the_token_may_only_create_it() {
     let real = Real::new();
     real.put("app", value());
     real.post("secret/metadata/app", json!({"custom_metadata": {"team": "a"}}));
@@ -95,7 +95,9 @@ fn move_names_the_capability_that_its_metadata_needs() {
         real.command(&["move", "secret/app", destination]).env("BAO_TOKEN", real.token(&policy)).finish()
     };
     move_with("secret/new/a", r#"path "secret/metadata/*" { capabilities = ["read", "create"] }"#)
-        .failure(4, "grant update on that path");
+        .warning("update on its data");
+    assert_eq!(real.get("new/a"), value());
+    real.put("app", value());
     move_with("secret/new/b", "").warning("METADATA_NOT_MOVED");
     assert_eq!(real.get("new/b"), value());
 }

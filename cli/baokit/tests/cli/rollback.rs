@@ -5,7 +5,7 @@ use std::net::{SocketAddr, TcpListener};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::cluster::raft_server;
 use crate::support::{Fixture, LIVENESS, Launch, Real};
@@ -84,6 +84,16 @@ fn rollback_past_a_keys_rotation_with_steps_is_refused_on_a_real_server() {
     assert!(refusal.replace('\'', "").contains(&format!("`baokit read {from} | baokit write {to}`")), "{refusal}");
     real.command(&["write", to]).feed(real.run(&["read", from]).success()).success();
     assert_eq!(real.run(&["read", to]).json(), first);
+}
+
+#[test]
+fn rollback_past_a_rotation_that_crashed_after_its_write_is_refused() {
+    let fixture = with_versions();
+    fixture.run(&["rotate", "secret/app#password", "--apply", "true", "--test", "true"]).quiet();
+    let metadata = fixture.api("GET", "secret/metadata/app", Value::Null);
+    let record = metadata["data"]["custom_metadata"]["baokit_rotation"].as_str().unwrap().replace("finished", "begun");
+    fixture.api("POST", "secret/metadata/app", json!({"custom_metadata": {"baokit_rotation": record}}));
+    fixture.run(&["rollback", "secret/app", "2"]).failure(2, "has changed password in another system");
 }
 
 #[test]

@@ -28,7 +28,7 @@ pub(crate) struct Transfer<'a> {
 /// A secret whose value has been copied.
 pub(crate) struct Transferred {
     pub copied: Copied,
-    /// Why a new destination couldn't be stamped before its value was written, or `None` if no stamp is due.
+    /// Why a new destination didn't get all its metadata before its value, or `None` if it did.
     unstamped: Option<Unmoved>,
 }
 
@@ -65,7 +65,7 @@ pub(crate) async fn copy<H: Host>(
 }
 
 /// Stamps the destination before its value is written, so that no failure can leave a value without an owner. A
-/// move stores the source's other metadata with the stamp. Returns the reason if the stamp was skipped.
+/// move stores the source's other metadata with the stamp. Returns the reason if either was skipped.
 async fn stamp_first<H: Host>(
     client: &Client<H>,
     from: &SecretUri,
@@ -101,6 +101,10 @@ async fn stamp_first<H: Host>(
         Err(error.because("the destination has another owner").caused_by(Cause::DestinationExists))
     };
     check_owner(stored.as_ref())?;
+    let keeps_its_own = transfer.moves
+        && stored.as_ref().zip(source.as_ref()).is_some_and(|(stored, source)| {
+            has_more_than_stamp(source) && !stored.matches(&source.for_move(from, transfer.behalf.wall))
+        });
     let stamped = match source {
         // Vault doesn't version metadata and ignores its `cas`, so the stamp could replace a concurrent one.
         Some(source) if source.versions().metadata_version().is_none() => return Ok(Some(Unmoved::Unguarded)),
@@ -116,7 +120,7 @@ async fn stamp_first<H: Host>(
             check_owner(find_metadata(client, to, at_leader).await?.as_ref())?;
             Ok(Some(Unmoved::Exists))
         }
-        stamped => stamped.map(|()| None),
+        stamped => stamped.map(|()| keeps_its_own.then_some(Unmoved::Exists)),
     }
 }
 

@@ -420,6 +420,16 @@ fn move_takes_all_metadata_and_a_copy_none() {
 }
 
 #[test]
+fn move_warns_if_a_destination_without_versions_keeps_its_own_metadata() {
+    let service = with_adas_secret();
+    set_custom(&service, "app", json!({"owner": "ada", "team": "a"}));
+    service.bao("POST", "secret/metadata/other", &json!({"max_versions": 20}));
+    service.alice(&transfer("move", APP, OTHER)).ok();
+    assert_eq!(custom(&service, "other"), json!({"owner": "ada"}));
+    assert!(service.world.notices().concat().contains("METADATA_NOT_MOVED"));
+}
+
+#[test]
 fn move_on_vault_warns_if_it_leaves_more_than_the_stamp_behind() {
     for (source, warnings) in [(json!({"owner": "ada"}), 0), (json!({"owner": "ada", "team": "a"}), 1)] {
         let service = with_adas_secret();

@@ -1,7 +1,7 @@
 //! Reports a `destroy`, `undelete` or `destroy_secret` that has missed its target. OpenBao responds with 204 for a
 //! mistyped path or version, although the leaked value stays readable.
 //!
-//! No check delays the change for long or prevents it. If a check itself fails, the server's response counts.
+//! No check delays the change for long. If a check itself fails, the server's response counts.
 
 use super::backend::Backend;
 use super::guarantee::Guarantee;
@@ -165,7 +165,7 @@ impl<H: Host> Operation<'_, H> {
         matches!(names, Ok(Some(names)) if !names.is_empty())
     }
 
-    /// A check must not spend a use of a token that the application may need.
+    /// A check must not spend a use of a token that the application may need. Only a login reports such a limit.
     fn may_check_existence(&self) -> bool {
         !self.with_session(|session| session.tokens.has_limited_uses())
     }

@@ -30,7 +30,8 @@ pub(crate) fn unsupported_by_api_error(what: &str) -> Error {
 fn explain_rejected_rotation(error: Error) -> Error {
     match error.code() {
         Code::InvalidValue => {
-            let reason = "the Secrets API refused the value, which may contain null, or differ in shape from the old one";
+            let reason =
+                "the Secrets API refused the value, which may contain null, or differ in shape from the old one";
             error.because(reason).caused_by(Cause::RotationChangesShape)
         }
         Code::FragmentNotFound => error.with_advice("correct the key's name; to add a key, use write"),
@@ -120,7 +121,6 @@ impl<H: Host> SecretsApiBackend<'_, H> {
         let review = Review::of_rotation(uri, None, &value);
         let change = self.write("/rotate", uri, value, purpose).await.map_err(explain_rejected_rotation)?;
         self.0.client.report_review(uri, review);
-        self.0.client.warn_if_created(uri, change.created, change.old_version);
         Ok(change)
     }
 

@@ -62,7 +62,7 @@ pub(super) fn require_no_target(custom: &Custom, key: Option<&str>) -> Result<()
         names => {
             let names = names.join(" and ");
             let reason = format!("it was rotated with steps (see {names} in its custom_metadata), {effect}");
-            let advice = "rotate it with those steps; if that system is retired, remove only the named metadata";
+            let advice = "rotate it with those steps; if that system is retired, patch only the named metadata to null";
             Err(error.because(reason).with_advice(advice))
         }
     }
@@ -84,15 +84,15 @@ impl Rotation {
     }
 
     /// Returns `true` if a recorded rotation of `key`, or with `None` of the whole secret, has published a later
-    /// version than `older`.
+    /// version than `older`. `newest` is the secret's newest version.
     #[must_use]
-    pub fn was_rotated_since(older: &Secret, key: Option<&str>) -> bool {
+    pub fn was_rotated_since(older: &Secret, newest: u64, key: Option<&str>) -> bool {
         let custom = older.custom_metadata();
         let stamp = custom.get(&Schedule::new(key, None).stamp_key).and_then(|time| parse_exact_timestamp(time));
         let is_stamped_later =
             stamp.zip(parse_exact_timestamp(older.created_time())).is_some_and(|(stamp, created)| stamp > created);
-        // A rotation may have had no room for its stamp.
-        let record = parse_record(custom).filter(|it| it.of == hash_fragment(key) && it.phase == Phase::Finished);
-        is_stamped_later || record.is_some_and(|record| record.base >= older.version())
+        // A rotation may have had no room for its stamp, or have been interrupted just after its write.
+        let record = parse_record(custom).filter(|it| it.of == hash_fragment(key) && it.phase != Phase::Abandoned);
+        is_stamped_later || record.is_some_and(|record| (older.version()..newest).contains(&record.base))
     }
 }

@@ -11,13 +11,14 @@ use crate::host::{Host, Notice};
 use crate::operation::kv::cas::is_read_denied;
 use crate::operation::kv::guarantee::Guarantee;
 use crate::operation::{Client, Operation, Rotation};
+use crate::route::Route;
 use crate::uri::SecretUri;
 
 /// Why a move's destination lacks the source's metadata.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unmoved {
-    /// The token may not read or create the metadata.
+    /// The token may not read or create the metadata, or write the data afterwards.
     Denied,
     /// The server doesn't version metadata, so writing it could replace that of a concurrent writer.
     Unguarded,
@@ -85,7 +86,9 @@ impl<H: Host> Client<H> {
             return;
         }
         let reason = match cause {
-            Unmoved::Denied => "that needs read on both metadata paths, and create on the destination's",
+            Unmoved::Denied => {
+                "that needs read on both metadata paths, create on the destination's, and update on its data"
+            }
             Unmoved::Unguarded => "the server has no check-and-set for metadata",
             Unmoved::Exists => "an existing destination keeps its own",
         };
@@ -127,11 +130,23 @@ impl<H: Host> Operation<'_, H> {
             Some(existing) if existing.matches(&change) => Ok(MetadataOutcome::Unneeded),
             Some(_) => Ok(MetadataOutcome::Unmoved(Unmoved::Exists)),
             None if source.versions().metadata_version().is_none() => Ok(MetadataOutcome::Unmoved(Unmoved::Unguarded)),
+            None if self.lacks_update(to).await => Ok(MetadataOutcome::Unmoved(Unmoved::Denied)),
             None => {
                 self.check_mount(to).await?;
                 self.change_metadata_with_cas(to, &change, UpdateMode::Replace, Some(0)).await?;
                 Ok(MetadataOutcome::Created)
             }
         }
+    }
+
+    /// Returns `true` if the token is known to lack `update` on the data. OpenBao counts a secret with metadata as
+    /// existing, so `create` would no longer let the token write it.
+    async fn lacks_update(&self, at: SecretLocation<'_>) -> bool {
+        // Inline authentication leaves no token whose capabilities could be queried.
+        if self.with_session(|session| session.tokens.is_inline()) {
+            return false;
+        }
+        let Ok(call) = self.capability_query(at) else { return false };
+        self.send(&call, Route::Any).await.is_ok_and(|(capabilities, _)| !capabilities.allow("update"))
     }
 }

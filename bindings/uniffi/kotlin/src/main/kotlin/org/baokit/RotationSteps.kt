@@ -33,7 +33,7 @@ public interface RotationSteps {
 /** [RotationSteps] that also build the new secret, for alternating users or for keys that a provider issues. */
 public interface CreatingRotationSteps : RotationSteps {
     /**
-     * Returns the whole new secret, usually with `generated.exposeString()` as its password. It runs under the lease, and only if
+     * Returns the secret or its changed keys, with `generated.exposeString()` as its password. It runs under the lease, and only if
      * the URI has no `#key` and the rotation has no value.
      */
     public suspend fun create(old: Secret?, generated: SecretValue): Map<String, Any?>
@@ -56,7 +56,7 @@ public interface BlockingRotationSteps {
 
 /** [CreatingRotationSteps] that may block, for [BlockingClient.rotateApplied]. */
 public interface BlockingCreatingRotationSteps : BlockingRotationSteps {
-    /** Returns the whole new secret. See [CreatingRotationSteps.create]. */
+    /** Returns the new secret or its changed keys. See [CreatingRotationSteps.create]. */
     @Throws(Exception::class)
     public fun create(oldSecret: Secret?, generated: SecretValue): Map<String, *>
 }
