@@ -387,12 +387,15 @@ impl MetadataChange {
         self.custom.is_some()
     }
 
-    /// Adds baokit's own entries in `stored` to a replacement, unless it sets them. Without them, a rotation would no
-    /// longer know that another system holds the value. `name` is the path to report in errors.
+    /// Adds baokit's own entries in `stored` to a replacement. Without them, a rotation would no longer know that
+    /// another system holds the value. They also override the caller's, which may come from a read before that rotation.
+    /// `name` is the path to report in errors.
     pub(crate) fn with_own_entries(&self, stored: &BTreeMap<String, String>, name: String) -> Result<Self> {
-        let mut own = stored.clone();
-        own.retain(|key, _| key.starts_with(OWN_PREFIX));
-        let change = self.merge_with(&own);
+        let own = stored.iter().filter(|(key, _)| key.starts_with(OWN_PREFIX));
+        let mut change = self.clone();
+        if let Some(custom) = &mut change.custom {
+            custom.extend(own.map(|(key, value)| (key.clone(), value.as_str().into())));
+        }
         if change.custom.as_ref().is_some_and(|custom| custom.len() > MAX_KEYS) {
             let reason = format!("custom_metadata would have more than {MAX_KEYS} keys, with its {OWN_PREFIX} entries");
             let advice = "write fewer keys, or first remove unused entries with a patch";

@@ -29,6 +29,14 @@ fn custom(world: &World, client: &Client<World>, uri: &str) -> Value {
 }
 
 #[test]
+fn write_of_an_outdated_own_entry_keeps_the_stored_one() {
+    let (world, client) = with_custom(json!({"baokit_rotated": STAMP}), |_| false);
+    let change = MetadataChange::new().custom("team", "a").custom("baokit_rotated", "2019-01-01T00:00:00Z");
+    world.run(client.kv2_write_metadata("secret", "from", &change, None)).unwrap();
+    assert_eq!(custom(&world, &client, FROM), json!({"team": "a", "baokit_rotated": STAMP}));
+}
+
+#[test]
 fn only_a_patch_removes_an_own_entry() {
     // Without the capability `patch`, the patch is sent as a `POST`.
     let policies: [fn(&Seen) -> bool; 2] = [|_| false, |seen| seen.method == Method::Patch];

@@ -132,8 +132,8 @@ fn describe_keys(keys: &[(Difference, String)]) -> String {
 /// Warns that a value of `old_version` was replaced in OpenBao, but not in its target.
 fn warn_of_target(old_version: u64) {
     log::warn!(
-        "a rotation also changed another system, which this didn't: change the value there too, or roll back to \
-         version {old_version} and use `rotate --apply`"
+        "this didn't change another system, which a rotation did: if that rejects the restored value, change it there \
+         too, or roll back to version {old_version} and use `rotate --apply`"
     );
 }
 

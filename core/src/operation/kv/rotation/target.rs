@@ -62,7 +62,7 @@ pub(super) fn require_no_target(custom: &Custom, key: Option<&str>) -> Result<()
         names => {
             let names = names.join(" and ");
             let reason = format!("it was rotated with steps (see {names} in its custom_metadata), {effect}");
-            let advice = "rotate it with those steps; if that system is retired, patch only the named metadata to null";
+            let advice = "rotate it with those steps; if that system is retired, remove only those with patch_metadata";
             Err(error.because(reason).with_advice(advice))
         }
     }
