@@ -95,7 +95,7 @@ def test_update_may_change_the_shape_and_a_rotation_only_on_request(name: str) -
         assert await vault.get_credentials(name) == {"token": "", "port": 1}
         uri = f"openbao+kv2://{name}"
         for target, value in [(uri, {"token": "two"}), (f"{uri}#token", 2)]:
-            with pytest.raises(VaultOperationError, match="INVALID_VALUE.*must_exist=False"):
+            with pytest.raises(VaultOperationError, match=r"INVALID_VALUE.*must_exist=False"):
                 await rotation.rotate_kvv2(target, value)
         with pytest.raises(VaultOperationError, match="omit must_exist"):
             await rotation.rotate_kvv2(f"{uri}#tokne", "two", must_exist=True)

@@ -171,7 +171,8 @@ def test_login_clears_the_driver_but_not_the_exception_that_the_application_hand
 def test_functions_keep_their_signature_and_kind() -> None:
     method, function = RotationController.rotate_kvv2, crudservice.load_provider_config_generic
     assert list(inspect.signature(resolve_references).parameters) == ["settings", "client", "literal"]
-    assert list(inspect.signature(RotationController().rotate_kvv2).parameters) == ["uri", "value", "execution_context", "must_exist"]
+    parameters = inspect.signature(RotationController().rotate_kvv2).parameters
+    assert list(parameters) == ["uri", "value", "execution_context", "must_exist"]
     assert inspect.signature(function, eval_str=True).parameters["provider"].annotation is str
     assert typing.get_type_hints(method)["uri"] is str
     assert (method.__qualname__, method.__module__) == ("RotationController.rotate_kvv2", "baokit.crudservice")

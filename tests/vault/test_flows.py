@@ -23,7 +23,8 @@ def requests() -> list[tuple[str, str, Any]]:
     exchanges = [exchange for case in cases for exchange in case.get("exchanges", [])]
     found = [(it["method"], it["target"], it.get("body")) for it in exchanges if REPLAYED.match(it["target"])]
     # `$contains` and `$between` are patterns, not bodies.
-    return [request for request in found if '"$' not in json.dumps(request[2])]
+    # Vault ignores `metadata_cas`, so it would apply changes that OpenBao rejects. baokit never sends it there.
+    return [request for request in found if not re.search(r'"\$|"metadata_cas"', json.dumps(request[2]))]
 
 
 def prepare(one: Server) -> None:

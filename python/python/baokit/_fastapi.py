@@ -23,7 +23,7 @@ def add_route(router: APIRouter, path: str, app: ASGIApp, name: str, methods: li
     async def endpoint(request: Request, response: Response) -> Response:
         return _Delegated(app, request.scope.pop(_RECEIVED), response.raw_headers)
 
-    class Route(router.route_class):  # type: ignore[name-defined, misc]
+    class Route(router.route_class):
         def get_route_handler(self) -> _Handler:
             return _keeping_messages(super().get_route_handler())
 

@@ -78,6 +78,13 @@ func (c *call) changesStatus() bool {
 	return c.Op == opDelete || c.Op == opUndelete || c.Op == opDestroy
 }
 
+// hasMissed reports whether an undeletion or destruction was applied, and then found its target missing or destroyed.
+func (c *call) hasMissed() bool {
+	code := c.Result.Error
+	isMissing := code == secretNotFound || code == versionNotFound
+	return (c.Op == opDestroy && isMissing) || (c.Op == opUndelete && (isMissing || code == versionDestroyed))
+}
+
 // precedes reports whether the call succeeded before the same process began `other`.
 func (c *call) precedes(other *call) bool {
 	return c.Process == other.Process && c.End < other.Start && c.Result.Error == ""
@@ -101,7 +108,7 @@ func (c *call) isInformative() bool {
 		return !c.isQuery()
 	case casConflict, notFound, secretNotFound, secretDeleted, secretDestroyed, versionNotFound, versionDeleted,
 		versionDestroyed:
-		return c.isQuery() || !c.Stale
+		return c.isQuery() || !c.Stale || c.hasMissed()
 	}
 	return false
 }
@@ -123,6 +130,7 @@ const (
 	phaseStamp  phase = iota // creates the metadata
 	phaseRead                // reads the base of a conditional write
 	phaseCommit              // takes effect, and produces the result
+	phaseCheck               // finds that the commit has missed its target
 	phaseRepeat              // applies a deletion, undeletion or destruction again
 	phaseEnd                 // follows every call; steps that are still open afterwards never happened
 )
@@ -196,6 +204,9 @@ func steps(calls []*call) []porcupine.Operation {
 			add(phaseRead, false)
 		}
 		add(phaseCommit, c.Result.Error == indeterminate)
+		if c.hasMissed() {
+			add(phaseCheck, false)
+		}
 		if !c.changesStatus() || c.Version == 0 {
 			continue
 		}

@@ -73,6 +73,12 @@ func (s state) apply(next step) (state, bool) {
 		return s.with(s.versions), true
 	case next.phase == phaseRead:
 		return s.readBase(c)
+	case next.phase == phaseCheck:
+		return s.checkMiss(c)
+	case next.phase == phaseCommit && c.hasMissed():
+		s.bases = clone(s.bases)
+		s.bases[c] = base{}
+		return s.changeStatus(c, next.phase), true
 	case c.isQuery() && c.Stale:
 		return s, s.onceShowed(c, next.known)
 	case c.isQuery():
@@ -80,7 +86,19 @@ func (s state) apply(next step) (state, bool) {
 	case c.addsVersion():
 		return s.write(c)
 	}
-	return s.changeStatus(c, next.phase), c.Result.Error == "" || c.Result.Error == indeterminate
+	return s.changeStatus(c, next.phase), c.Result.Error == "" || c.Result.Error == indeterminate || c.hasMissed()
+}
+
+// checkMiss checks the error of a call that has missed its target. The entry in `bases` shows that it has committed.
+func (s state) checkMiss(c *call) (state, bool) {
+	_, hasCommitted := s.bases[c]
+	s.bases = clone(s.bases)
+	delete(s.bases, c)
+	expected := secretNotFound
+	if s.exists {
+		expected = absence(s.versions.status(c.Version), true)
+	}
+	return s, hasCommitted && (c.Stale || c.Result.Error == expected)
 }
 
 func (s state) with(versions secret) state {

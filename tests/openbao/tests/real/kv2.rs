@@ -28,21 +28,27 @@ async fn versions(server: AnyServer) {
     kv2.delete_newest("app").await.unwrap();
     assert_error(n(2).await, Code::VersionDeleted, &["secret/app", "version 2 was deleted at 20"]);
     assert_error(kv2.read("app").await, Code::SecretDeleted, &["secret/app", "version 4 was deleted at 20"]);
-    kv2.undelete("app", &[2, 4, 9]).await.unwrap();
+    assert_error(kv2.undelete("app", &[2, 4, 9]).await, Code::VersionNotFound, &["no version 9", "restored"]);
     assert_eq!((n(2).await.unwrap(), n(4).await.unwrap()), (json!(2), json!(4)));
     assert_error(n(1).await, Code::VersionDeleted, &["version 1"]);
 
     kv2.destroy("app", &[1, 4]).await.unwrap();
     assert_error(n(1).await, Code::VersionDestroyed, &["version 1 was destroyed"]);
     assert_error(kv2.read("app").await, Code::SecretDestroyed, &["version 4 was destroyed"]);
-    kv2.undelete("app", &[1]).await.unwrap();
+    assert_error(kv2.undelete("app", &[1]).await, Code::VersionDestroyed, &["version 1"]);
     assert_error(n(1).await, Code::VersionDestroyed, &["version 1"]);
     assert_error(n(9).await, Code::VersionNotFound, &["no version 9"]);
     assert_error(kv2.read("none").await, Code::SecretNotFound, &["secret/none"]);
-    // A missing secret is not an error here, as in OpenBao.
+    // Only a soft delete of a missing secret succeeds, as in OpenBao.
     kv2.delete_versions("none", &[1]).await.unwrap();
-    kv2.undelete("none", &[1]).await.unwrap();
-    kv2.destroy("none", &[1]).await.unwrap();
+    assert_error(kv2.undelete("none", &[1]).await, Code::SecretNotFound, &["secret/none"]);
+    assert_error(kv2.destroy("none", &[1]).await, Code::SecretNotFound, &["secret/none"]);
+    assert_error(kv2.destroy("app", &[9]).await, Code::VersionNotFound, &["no version 9"]);
+    for mistaken in ["secret/app", "data/app", "secret/data/app"] {
+        assert_error(kv2.destroy_secret(mistaken).await, Code::SecretNotFound, &["without its prefix"]);
+    }
+    write(&kv2, "team/app", json!({"n": 1}), 0).await;
+    assert_error(kv2.destroy_secret("team").await, Code::SecretNotFound, &["folder"]);
     kv2.destroy_secret("none").await.unwrap();
 
     kv2.destroy_secret("app").await.unwrap();
