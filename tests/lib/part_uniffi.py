@@ -123,6 +123,8 @@ def _run_tests(part, project, face, *arguments, **variables):
     if is_mobile:
         # JNA prefers a library on this path to the one in the jar.
         environment["LD_LIBRARY_PATH"] = str(swift.mobile_library())
+        # This library is unoptimised, so the frames of a rotation with steps exceed the default stack of 1 MiB.
+        environment["JAVA_TOOL_OPTIONS"] = "-Xss2m"
         if sys.platform == "darwin":
             # macOS removes its equivalent of that variable on the way through `env` and `sh`.
             command = [*command, f"-Djna.library.path={environment['LD_LIBRARY_PATH']}"]
