@@ -23,7 +23,7 @@ FACE = ROOT / "wasm"
 INSTALL_LIMIT = 600
 TEST_LIMIT = 300
 # The last release's client module after brotli, in bytes. The limit only catches accidents.
-RELEASED_SIZE = 531_997
+RELEASED_SIZE = 576_203
 SIZE_LIMIT = RELEASED_SIZE * 11 // 10
 TYPES = ["--strict", "--noEmit", "--target", "esnext", "--module", "nodenext", "--types", ""]
 # The newest names of the language, and what projects with an older target still have.
