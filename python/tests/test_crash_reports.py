@@ -297,7 +297,8 @@ async def respond_through_fastapi(_: World) -> None:
 
 
 async def authenticate_a_malformed_token(world: World) -> None:
-    api = SecretsApi.from_env(world.env | {"SECRETS_API_REQUIRE_AUTH": "true", "OIDC_ISSUER": "http://127.0.0.1:9"})
+    checks = {"SECRETS_API_REQUIRE_AUTH": "true", "OIDC_ISSUER": "http://127.0.0.1:9", "ENVIRONMENT": "test"}
+    api = SecretsApi.from_env(world.env | checks)
     await api.authenticate(fastapi.Request(request_scope()))
 
 

@@ -36,7 +36,21 @@ def _import_for_native_module():
     import difflib
     import logging
 
-    from . import _audit, _claims, _coroutine, _dataclasses, _file, _lists, _observer, _settings, _shield, _steps, _token, _values
+    from . import (
+        _audit,
+        _claims,
+        _coroutine,
+        _dataclasses,
+        _environment,
+        _file,
+        _lists,
+        _observer,
+        _settings,
+        _shield,
+        _steps,
+        _token,
+        _values,
+    )
 
 
 TYPE_CHECKING = False  # As typing has it, which takes long to import.
