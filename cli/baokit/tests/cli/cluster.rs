@@ -73,7 +73,7 @@ fn doctor_reports_proxy_that_removes_a_consistency_header() {
 fn folder_copy_waits_for_a_paused_leader() {
     let real = raft_server();
     for name in ["old", "recent"] {
-        real.put(&format!("app/{name}"), json!({"key": name}));
+        real.write(&format!("secret/app/{name}"), json!({"key": name}));
     }
     let leader = proxy::Proxy::start(&real);
     // This standby hasn't replicated the recent secret. It leaves all reads but lists to the leader.
@@ -84,7 +84,7 @@ fn folder_copy_waits_for_a_paused_leader() {
         head.contains("list=true").then(|| (200, json!({"data": {"keys": ["old"]}})))
     });
     let copy = |flags: &[&str]| {
-        leader.reset(Hook::once(|_, target| target.contains("list=true"), || thread::sleep(Duration::from_secs(2))));
+        leader.reset(Hook::once(|_, target| target.contains("list=true"), || thread::sleep(Duration::from_secs(3))));
         let mut command = real.command(&["copy", "-r", "secret/app/", "secret/new/"]);
         command.args(flags).env("BAO_ADDR", format!("{},{standby}", leader.url())).finish()
     };
