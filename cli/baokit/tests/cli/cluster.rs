@@ -84,7 +84,8 @@ fn folder_copy_waits_for_a_paused_leader() {
         head.contains("list=true").then(|| (200, json!({"data": {"keys": ["old"]}})))
     });
     let copy = |flags: &[&str]| {
-        leader.reset(Hook::once(|_, target| target.contains("list=true"), || thread::sleep(Duration::from_secs(3))));
+        // The pause outlasts the command's first attempt and its liveness query, so that it reaches the standby.
+        leader.reset(Hook::once(|_, target| target.contains("list=true"), || thread::sleep(Duration::from_secs(6))));
         let mut command = real.command(&["copy", "-r", "secret/app/", "secret/new/"]);
         command.args(flags).env("BAO_ADDR", format!("{},{standby}", leader.url())).finish()
     };
