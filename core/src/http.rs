@@ -29,6 +29,11 @@ pub const MAX_ANSWER_BYTES: usize = 32 * 1024 * 1024;
 /// `fetch` and URLSession have their own connect timeouts, so there only the attempt's limit applies.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The lowest connect timeout of a query that checks whether a slow server is alive. At an overloaded server, the TLS
+/// handshake takes most of the query's time.
+#[doc(hidden)]
+pub const QUERY_CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// The HTTP methods of OpenBao's API.
 ///
 /// Lists are sent as `GET` with `?list=true`, which works with every proxy and `fetch` implementation.

@@ -245,7 +245,8 @@ pub const SETTINGS: &[Setting] = &[
         .setter(|draft, raw| draft.put_timeout(&raw))
         .getter(|settings| seconds_to_json(settings.deadline())),
     Setting::new("pool_size", Load, Count)
-        .doc("The number of idle connections kept per node. Ignored in JavaScript, OkHttp and URLSession")
+        .doc("The number of idle connections kept per node, except in JavaScript, OkHttp and URLSession. It also \
+             limits the [requests of one call](reads.md#requests-at-a-time), but not below 8")
         .variables(&["*_POOL_SIZE"])
         .default(Words("the value of `max_concurrent`"))
         .setter(|draft, raw| store(&mut draft.values.pool_size, raw.parse_count(1..=MAX_POOL_SIZE)?))

@@ -9,11 +9,11 @@ use super::timer::Timer;
 use super::{CallState, Phase};
 use crate::call::status::{self, NodeReport};
 use crate::host::Platform;
-use crate::http::{Request, Response};
+use crate::http::{QUERY_CONNECT_TIMEOUT, Request, Response};
 use crate::session::Session;
 use crate::session::liveness::{Query, Status};
 use crate::session::nodes::NodeId;
-use crate::timeouts::silence::{QUERY_CONNECT_TIMEOUT, QUERY_DELAY};
+use crate::timeouts::silence::QUERY_DELAY;
 
 /// How late a timer may fire in a process that wasn't frozen.
 const TIMER_TOLERANCE: Duration = Duration::from_secs(1);

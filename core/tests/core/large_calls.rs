@@ -46,7 +46,30 @@ fn largest_batch_meets_the_default_deadline() {
     let world = World::slow(|seen| (LATENCY * 2, echo(seen)));
     let items = ciphertexts(MAX_BATCH);
     assert!(rewrap(&world, &transit_client(&world, 50), &items).unwrap() == items);
-    assert_eq!(world.most_in_flight(), 4);
+    assert_eq!(world.most_in_flight(), 50);
+}
+
+#[test]
+fn width_of_a_batch_depends_on_the_latency_and_the_size_of_its_items() {
+    // The time of a request in ms, the bytes of an item, and the most requests in flight.
+    for (latency, bytes, width) in
+        [(24, 20, 4), (25, 20, 50), (25, 1000, 10), (25, 3000, 4), (1000, 20, 16), (1000, 3000, 1)]
+    {
+        let world = World::slow(move |seen| (Duration::from_millis(latency), echo(seen)));
+        let world = world.with_status(crate::scenario::leader_status);
+        let items = vec![format!("{:x<bytes$}", "vault:v1:"); (width + 3) * 100];
+        rewrap(&world, &transit_client(&world, 50), &items).unwrap();
+        assert_eq!(world.most_in_flight(), width, "{latency} ms, {bytes} bytes");
+    }
+}
+
+#[test]
+fn concurrent_batches_share_max_concurrent() {
+    let world = World::slow(|seen| (LATENCY, echo(seen)));
+    let client = transit_client(&world, 10);
+    let (transit, items) = (client.transit(KEY).unwrap(), ciphertexts(2000));
+    assert!(world.run_all((0..3).map(|_| transit.rewrap_batch(&items))).iter().all(Result::is_ok));
+    assert_eq!(world.most_in_flight(), 10);
 }
 
 #[test]
@@ -64,13 +87,6 @@ fn batch_keeps_its_order_and_respects_max_concurrent() {
 }
 
 #[test]
-fn slow_requests_of_a_batch_do_not_overlap() {
-    let world = World::slow(|seen| (3 * SECOND, echo(seen))).with_status(crate::scenario::leader_status);
-    rewrap(&world, &transit_client(&world, 50), &ciphertexts(500)).unwrap();
-    assert_eq!(world.most_in_flight(), 1);
-}
-
-#[test]
 fn denied_batch_sends_one_request() {
     let world = World::new(|_| permission_denied());
     let error = rewrap(&world, &transit_client(&world, 50), &ciphertexts(1000)).unwrap_err();
@@ -80,15 +96,15 @@ fn denied_batch_sends_one_request() {
 #[test]
 fn batch_that_runs_out_of_time_reports_its_progress() {
     let world = World::slow(|seen| (LATENCY, echo(seen)));
-    let error = rewrap(&world, &transit_client(&world, 50).timeout(SECOND), &ciphertexts(20_000)).unwrap_err();
+    let error = rewrap(&world, &transit_client(&world, 4).timeout(SECOND), &ciphertexts(20_000)).unwrap_err();
     assert_eq!(error.code(), Code::DeadlineExceeded);
-    assert_blames_size(&error, "12900 of 20000 items were done");
+    assert_blames_size(&error, "12600 of 20000 items were done");
 }
 
 #[test]
 fn batch_that_stalls_blames_the_node() {
     let world = World::slow(|seen| (LATENCY, if seen.at < SECOND / 4 { echo(seen) } else { Reply::Never }));
-    let error = rewrap(&world, &transit_client(&world, 50).timeout(SECOND), &ciphertexts(20_000)).unwrap_err();
+    let error = rewrap(&world, &transit_client(&world, 4).timeout(SECOND), &ciphertexts(20_000)).unwrap_err();
     assert!(error.to_string().contains("check that the node responds"), "{error}");
 }
 

@@ -88,6 +88,9 @@ async fn containing(client: &Client, paths: BTreeSet<(String, Version)>) -> Resu
             }
         }
         if let Some((mount, kind)) = mount_of(&mounts, &path) {
+            if kind == "kv2" {
+                client.record_kv2_mount(mount);
+            }
             found.push(match (version, kind.as_str()) {
                 // The client explains a KVv1 URI for a KVv2 mount.
                 (Version::One(scheme), "kv1" | "kv2") => format!("{scheme}:{mount}"),

@@ -1,21 +1,22 @@
 //! The round trips of the commands for a folder, on a real server with 100 secrets in 151 folders.
 //!
-//! `--nocapture` prints the figures.
+//! The proxy has no TLS, whose handshakes would add four trips to each command. `--nocapture` prints the figures.
 
 use std::process::{Command, Stdio};
+use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
 use serde_json::json;
 
-use crate::proxy::Proxy;
+use crate::proxy::{Hook, Proxy};
 use crate::support::{Fixture, Outcome, Real};
 
 const POLICY: &str = include_str!("../../../../examples/deploy/policy.hcl");
 const DELAY: Duration = Duration::from_millis(100);
 
-/// The command halves its width after a round of a second. A round starts in one trip and ends in the next, so after a
-/// trip of half a second, it may have done so.
+/// The command narrows its calls after a response that took a second. A request can start in one trip and end in the
+/// next, so after a trip of half a second, it may have done so.
 const SLOW_TRIP: Duration = Duration::from_millis(500);
 
 /// A command that is descheduled for longer than [`DELAY`] splits a trip in two, so the best attempt counts.
@@ -23,14 +24,33 @@ const ATTEMPTS: usize = 3;
 
 #[test]
 fn export_takes_few_trips() {
-    let output = assert_trips(20, |real| real.command(&["export", "secret/app/"]));
+    let output = assert_trips(8, |real| real.command(&["export", "secret/app/"]));
     assert_eq!(output.matches("/config").count(), 100);
 }
 
 #[test]
 fn run_from_takes_few_trips() {
-    let output = assert_trips(20, |real| real.command(&["run", "--from", "secret/app/", "env"]));
+    let output = assert_trips(8, |real| real.command(&["run", "--from", "secret/app/", "env"]));
     assert_eq!(output.matches("_CONFIG_PASSWORD=").count(), 100);
+}
+
+#[test]
+fn tree_takes_few_trips() {
+    let output = assert_trips(8, |real| real.command(&["list", "--tree", "secret/app/"]));
+    assert_eq!(output.matches("── config").count(), 100);
+}
+
+#[test]
+fn mount_is_looked_up_once() {
+    let real = Real::new();
+    real.put("app/db", json!({"password": "marker"}));
+    let proxy = Proxy::start(&real);
+    for arguments in [&["export", "secret/app/"][..], &["copy", "-r", "secret/app/", "secret/other/"]] {
+        let (sender, targets) = mpsc::channel();
+        proxy.reset(Hook::Before(Box::new(move |_, target| sender.send(target.to_owned()).unwrap())));
+        run(proxy.carry(real.command(arguments)));
+        assert_eq!(targets.try_iter().filter(|target| target.contains("/ui/mounts")).count(), 1, "{arguments:?}");
+    }
 }
 
 #[test]
@@ -51,7 +71,7 @@ fn rotations_takes_few_trips() {
 
 #[test]
 fn diff_takes_few_trips() {
-    assert_trips(38, |real| {
+    assert_trips(15, |real| {
         fill(real, "other");
         real.command(&["diff", "--exit-code", "secret/app/", "secret/other/"])
     });
@@ -59,17 +79,17 @@ fn diff_takes_few_trips() {
 
 #[test]
 fn folder_copy_takes_few_trips() {
-    assert_trips(65, |real| real.command(&["copy", "-r", "secret/app/", "secret/other/"]));
+    assert_trips(25, |real| real.command(&["copy", "-r", "secret/app/", "secret/other/"]));
 }
 
 #[test]
 fn folder_deletion_takes_few_trips() {
-    assert_trips(85, |real| real.command(&["delete", "-r", "--yes", "secret/app/"]));
+    assert_trips(32, |real| real.command(&["delete", "-r", "--yes", "secret/app/"]));
 }
 
 #[test]
 fn folder_move_takes_few_trips() {
-    assert_trips(160, |real| real.command(&["move", "-r", "--yes", "secret/app/", "secret/other/"]));
+    assert_trips(62, |real| real.command(&["move", "-r", "--yes", "secret/app/", "secret/other/"]));
 }
 
 #[test]

@@ -247,7 +247,8 @@ impl<H: Host> Client<H> {
     pub async fn kv2_scan(&self, mount: &str, folder: &str) -> Result<Scan> {
         let work = async {
             let folder = Folder::parse(mount, folder)?;
-            self.begin().scan(&folder).await
+            let (operation, _permit) = self.begin_search().await?;
+            operation.scan(&folder).await
         };
         self.span("kv2.scan", "").run(work).await
     }

@@ -8,12 +8,21 @@
 
 use std::sync::Arc;
 
-use super::Operation;
+use super::{Client, Operation};
 use crate::call::kv2::mount::{self, MountInfo};
 use crate::call::kv2::{self, SecretLocation};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
 use crate::route::Route;
+
+impl<H: Host> Client<H> {
+    /// Records that the server has reported a KVv2 engine at exactly `mount`, so that it isn't looked up again. It is
+    /// public for the `baokit` command, which lists the mounts first, and isn't part of the stable API.
+    #[doc(hidden)]
+    pub fn record_kv2_mount(&self, mount: &str) {
+        self.shared.with(|session| session.mounts.record_kv2(mount));
+    }
+}
 
 impl<H: Host> Operation<'_, H> {
     /// Rejects a change to a mount that isn't KVv2, before it is sent.

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use futures_util::stream::{FuturesOrdered, StreamExt};
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
@@ -16,8 +15,8 @@ use crate::call::{RequestSpec, ServerResponse};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
 use crate::http::Response;
-use crate::operation::Operation;
 use crate::operation::engines::parse_fields;
+use crate::operation::overlap::{Limits, Overlap};
 use crate::operation::progress::Progress;
 use crate::secret::{SecretValue, from_json, json_object};
 
@@ -28,13 +27,12 @@ pub const MAX_BATCH: usize = 100_000;
 const ITEMS_PER_REQUEST: usize = 100;
 const BYTES_PER_REQUEST: usize = 4 * 1024 * 1024;
 
-/// How many requests of one batch are in flight, unless `max_concurrent` is lower. Browsers and Workers allow six
-/// connections.
-const CONCURRENT_REQUESTS: usize = 4;
+/// The requests in flight at a near server, and for large items at any server.
+const FEW_REQUESTS: usize = 4;
 
-/// Requests are sent concurrently only while they finish within this time. Slower requests may be limited by bandwidth,
-/// and sending them concurrently could make all of them time out.
-const SLOW_REQUEST_THRESHOLD: Duration = Duration::from_secs(1);
+/// More than [`FEW_REQUESTS`] carry at most this many bytes together. On a narrow link, more could make all of them time
+/// out.
+const BYTES_IN_FLIGHT: usize = 1024 * 1024;
 
 /// Each batch method returns one result per item, in order, so a bad item doesn't affect the others. A long batch is
 /// split into several concurrent requests, which share one deadline. A Secrets API offers no batches.
@@ -99,44 +97,48 @@ impl<H: Host> Transit<'_, H> {
         self.client.span(name, &uri).run(self.send_batch(action, &items, parser)).await
     }
 
-    /// Sends the items in as few requests as their size allows, a few at a time.
+    /// Sends the items in as few requests as their size allows, several at a time.
     async fn send_batch<T>(
         &self,
         action: EngineAction,
         items: &[SecretValue],
         parser: ResultParser<T>,
     ) -> Result<Vec<Result<T>>> {
-        let operation = self.client.begin();
+        let operation = self.client.begin_without_slot();
+        let chunks = split_into_chunks(items);
+        let largest = chunks.iter().map(|chunk| chunk.iter().map(item_bytes).sum()).fold(1, usize::max);
+        let limits = Limits { any: FEW_REQUESTS.max(BYTES_IN_FLIGHT / largest), near: FEW_REQUESTS };
+        let mut requests =
+            Overlap::new(chunks.into_iter().map(|chunk| self.send_chunk(operation.deadline(), action, chunk)));
         let mut progress = Progress::new(&operation);
-        let mut results = Vec::with_capacity(items.len());
-        let mut running = FuturesOrdered::new();
-        let mut unsent = items;
+        let mut done = 0;
         // The first request runs alone, so that a denial or a request for approval happens only once.
-        let mut concurrency = 1;
-        loop {
-            while running.len() < concurrency && !unsent.is_empty() {
-                let chunk = next_chunk(unsent, ITEMS_PER_REQUEST);
-                unsent = unsent.get(chunk.len()..).unwrap_or_default();
-                running.push_back(self.send_chunk(&operation, action, chunk));
+        while let Some(responses) = requests.next(|| if done == 0 { 1 } else { self.client.width(limits) }).await {
+            match responses {
+                Ok(responses) => done += responses.len(),
+                Err(error) => {
+                    return Err(progress.explain(error.clone(), &format!("{done} of {} items were done", items.len())));
+                }
             }
-            let Some(responses) = running.next().await else { return Ok(results) };
-            let explain =
-                |error| progress.explain(error, &format!("{} of {} items were done", results.len(), items.len()));
-            for response in responses.map_err(explain)? {
+            progress.advance();
+        }
+        let mut results = Vec::with_capacity(items.len());
+        for responses in requests.into_results() {
+            for response in responses? {
                 results.push(response.and_then(|response| self.item_result(results.len(), response, parser)));
             }
-            let is_quick = progress.advance() < SLOW_REQUEST_THRESHOLD;
-            concurrency = if is_quick { CONCURRENT_REQUESTS.min(self.client.settings.max_concurrent()) } else { 1 };
         }
+        Ok(results)
     }
 
-    /// Sends items that fit into one request, and returns the response to each.
+    /// Sends items that fit into one request, in a slot of their own, and returns the response to each.
     async fn send_chunk(
         &self,
-        operation: &Operation<'_, H>,
+        deadline: Duration,
         action: EngineAction,
         items: &[SecretValue],
     ) -> Result<Vec<Result<SecretValue>>> {
+        let operation = self.client.begin_with_deadline(deadline);
         let mut responses = Vec::with_capacity(items.len());
         let mut limit = ITEMS_PER_REQUEST;
         while let Some(rest) = items.get(responses.len()..).filter(|rest| !rest.is_empty()) {
@@ -212,6 +214,22 @@ fn verification_items(field: &'static str, pairs: &[(impl AsRef<[u8]>, impl AsRe
     pairs.iter().map(|(input, proof)| input_item(input.as_ref(), Some((field, proof.as_ref())))).collect()
 }
 
+/// Splits items into those of each request.
+fn split_into_chunks(mut items: &[SecretValue]) -> Vec<&[SecretValue]> {
+    let mut chunks = Vec::new();
+    while !items.is_empty() {
+        let chunk = next_chunk(items, ITEMS_PER_REQUEST);
+        items = items.get(chunk.len()..).unwrap_or_default();
+        chunks.push(chunk);
+    }
+    chunks
+}
+
+fn item_bytes(item: &SecretValue) -> usize {
+    let fields = item.expose().as_object().into_iter().flatten();
+    fields.filter_map(|(_, value)| value.as_str()).map(str::len).sum()
+}
+
 /// Returns the first items that fit into one request: at least one, and at most `limit`. Either all of them have a
 /// context or none has, because OpenBao rejects a mix.
 fn next_chunk(items: &[SecretValue], limit: usize) -> &[SecretValue] {
@@ -219,8 +237,7 @@ fn next_chunk(items: &[SecretValue], limit: usize) -> &[SecretValue] {
     let mut bytes = 0;
     let first = items.first().map(has_context);
     let fits = |item: &&SecretValue| {
-        let fields = item.expose().as_object().into_iter().flatten();
-        bytes += fields.filter_map(|(_, value)| value.as_str()).map(str::len).sum::<usize>();
+        bytes += item_bytes(item);
         bytes <= BYTES_PER_REQUEST && Some(has_context(item)) == first
     };
     items.get(..items.iter().take(limit).take_while(fits).count().max(1)).unwrap_or_default()
