@@ -245,9 +245,9 @@ pub const SETTINGS: &[Setting] = &[
         .setter(|draft, raw| draft.put_timeout(&raw))
         .getter(|settings| seconds_to_json(settings.deadline())),
     Setting::new("pool_size", Load, Count)
-        .doc("The number of idle connections kept per node, except in JavaScript, OkHttp and URLSession. It also \
-             limits the [requests of one call](reads.md#requests-at-a-time), but not below 8")
+        .doc("The number of idle connections kept per node, except in JavaScript, OkHttp and URLSession")
         .variables(&["*_POOL_SIZE"])
+        .note("It also limits the [requests of one call](reads.md#requests-at-a-time), but not below 8")
         .default(Words("the value of `max_concurrent`"))
         .setter(|draft, raw| store(&mut draft.values.pool_size, raw.parse_count(1..=MAX_POOL_SIZE)?))
         .getter(|settings| settings.pool_size().into()),

@@ -47,15 +47,22 @@ impl<H: Host> Client<H> {
     pub(super) fn width(&self, limits: Limits) -> usize {
         // A connection that the pool can't keep costs a handshake for each request.
         let pooled = self.settings.pool_size().max(MIN_POOL_WIDTH);
-        let full = limits.any.min(self.max_width()).min(pooled);
+        let full = limits.any.min(MAX_WIDTH).min(self.settings.max_concurrent()).min(pooled);
         let now = self.host.now().monotonic;
-        self.shared.with(|session| session.pace.width(full, limits.near, now))
+        self.shared.with(|session| session.pace.width(full, limits.near, now)).min(self.platform_width())
     }
 
-    /// Returns the width of a call that would otherwise miss its deadline.
-    pub(super) fn max_width(&self) -> usize {
-        let limit = if self.shared.platform.limits_connections { PLATFORM_LIMIT } else { MAX_WIDTH };
-        limit.min(self.settings.max_concurrent())
+    /// Returns the width of a call that would otherwise miss its deadline. Even a slow response or a handshake costs
+    /// less than that.
+    pub(super) fn late_width(&self) -> usize {
+        let is_ready = self.shared.with(|session| session.pace.is_ready());
+        // The server may only fail the first secret, so try a second one.
+        let width = if is_ready { self.platform_width() } else { 2 };
+        width.min(self.settings.max_concurrent())
+    }
+
+    fn platform_width(&self) -> usize {
+        if self.shared.platform.limits_connections { PLATFORM_LIMIT } else { MAX_WIDTH }
     }
 
     /// Runs `tasks` concurrently, and returns their results in order. After a failure it starts no more, but waits for

@@ -52,9 +52,8 @@ fn largest_batch_meets_the_default_deadline() {
 #[test]
 fn width_of_a_batch_depends_on_the_latency_and_the_size_of_its_items() {
     // The time of a request in ms, the bytes of an item, and the most requests in flight.
-    for (latency, bytes, width) in
-        [(24, 20, 4), (25, 20, 50), (25, 1000, 10), (25, 3000, 4), (1000, 20, 16), (1000, 3000, 1)]
-    {
+    let cases = [(24, 20, 4), (25, 20, 50), (25, 1000, 10), (25, 3000, 4), (500, 20, 10), (1000, 20, 1)];
+    for (latency, bytes, width) in cases {
         let world = World::slow(move |seen| (Duration::from_millis(latency), echo(seen)));
         let world = world.with_status(crate::scenario::leader_status);
         let items = vec![format!("{:x<bytes$}", "vault:v1:"); (width + 3) * 100];

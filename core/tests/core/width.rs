@@ -2,13 +2,14 @@
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use baokit_core::http::Method;
 use baokit_core::{Client, Code};
 
-use crate::scenario::{Reply, SECOND, World, at_index, errors, leader_status, logged_in, nothing, retry_after, secret};
+use crate::scenario::{
+    Reply, SECOND, World, errors, leader_status, logged_in, nothing, permission_denied, retry_after, secret,
+};
 
 const NEAR: Duration = Duration::from_millis(24);
 const DISTANT: Duration = Duration::from_millis(100);
@@ -59,12 +60,13 @@ fn slow_first_connection_does_not_make_a_near_server_distant() {
 }
 
 #[test]
-fn slow_login_does_not_make_a_near_server_distant() {
+fn slow_login_says_nothing_about_the_server() {
     for (latency, expected) in [(NEAR, vec![1, 1, 8, 8, 8, 5]), (DISTANT, vec![1, 1, 29])] {
         let world = World::slow(move |seen| match seen.method {
-            Method::Post => (4 * DISTANT, at_index(logged_in(1, 3600), "cluster", 1)),
-            _ => (latency, at_index(secret(1), "cluster", 1)),
+            Method::Post => (SECOND, logged_in(1, 3600)),
+            _ => (latency, secret(1)),
         });
+        let world = world.with_status(leader_status);
         assert_eq!(read_many(&world, &world.client(World::app_role(1)), 30), expected);
     }
 }
@@ -120,22 +122,41 @@ fn rate_limit_or_slow_response_narrows_calls_for_thirty_seconds() {
 }
 
 #[test]
-fn stalled_server_receives_no_further_reads() {
-    // The secrets that are requested by a new client, by one that is near, and by one that is distant.
-    for (latency, requested) in [(None, 1), (Some(NEAR), 10), (Some(DISTANT), 50)] {
+fn stalled_server_receives_no_further_reads_for_half_the_timeout() {
+    // The reads of a new client, of one that is near, and of one that is distant.
+    for (latency, sent) in [(None, 1), (Some(NEAR), 10), (Some(DISTANT), 50)] {
         let world = World::slow(move |seen| match latency {
             Some(latency) if seen.at < SECOND => (latency, secret(1)),
-            _ => (3600 * SECOND, secret(1)),
+            _ => ((15 * SECOND).saturating_sub(seen.at).max(NEAR), secret(1)),
         });
         let (world, client) = world.with_status(leader_status).and_client(1);
         if latency.is_some() {
             read_many(&world, &client, 2);
         }
         world.pass(1);
-        let results = world.run(client.read_many(&uris(60))).unwrap();
-        assert!(results.into_iter().all(|result| result.unwrap_err().code() == Code::DeadlineExceeded));
-        assert_eq!(BTreeSet::from_iter(world.targets()).len(), requested, "{latency:?}");
+        assert!(world.run(client.read_many(&uris(60))).unwrap().iter().all(Result::is_ok));
+        let during_stall = world.seen().iter().filter(|seen| seen.at < 15 * SECOND).count();
+        assert_eq!((during_stall, world.seen().len()), (sent, 60), "{latency:?}");
     }
+}
+
+#[test]
+fn failing_first_secret_does_not_fail_the_others() {
+    let failures: [fn() -> (Duration, Reply); 3] =
+        [|| (NEAR, errors(500, "internal error")), || (NEAR, errors(429, "rate limit")), || (3600 * SECOND, secret(1))];
+    for failure in failures {
+        let world = World::slow(move |seen| if seen.target.ends_with("/0") { failure() } else { (NEAR, secret(1)) });
+        let (world, client) = world.with_status(leader_status).and_client(1);
+        let results = world.run(client.read_many(&uris(30))).unwrap();
+        assert_eq!(results.iter().flatten().count(), 29, "{:?}", results[0]);
+    }
+}
+
+#[test]
+fn denied_secrets_are_read_concurrently() {
+    let (world, client) = World::slow(|_| (DISTANT, permission_denied())).and_client(1);
+    assert!(world.run(client.read_many(&uris(30))).unwrap().iter().all(Result::is_err));
+    assert!(world.most_in_flight() >= 28);
 }
 
 #[test]

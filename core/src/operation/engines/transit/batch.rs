@@ -19,6 +19,7 @@ use crate::operation::engines::parse_fields;
 use crate::operation::overlap::{Limits, Overlap};
 use crate::operation::progress::Progress;
 use crate::secret::{SecretValue, from_json, json_object};
+use crate::timeouts::ATTEMPT_TIMEOUT;
 
 /// The maximum number of items in a batch.
 pub const MAX_BATCH: usize = 100_000;
@@ -27,7 +28,7 @@ pub const MAX_BATCH: usize = 100_000;
 const ITEMS_PER_REQUEST: usize = 100;
 const BYTES_PER_REQUEST: usize = 4 * 1024 * 1024;
 
-/// The requests in flight at a near server, and for large items at any server.
+/// The requests in flight at a near server, and for large or slow items at any server.
 const FEW_REQUESTS: usize = 4;
 
 /// More than [`FEW_REQUESTS`] carry at most this many bytes together. On a narrow link, more could make all of them time
@@ -107,13 +108,17 @@ impl<H: Host> Transit<'_, H> {
         let operation = self.client.begin_without_slot();
         let chunks = split_into_chunks(items);
         let largest = chunks.iter().map(|chunk| chunk.iter().map(item_bytes).sum()).fold(1, usize::max);
-        let limits = Limits { any: FEW_REQUESTS.max(BYTES_IN_FLIGHT / largest), near: FEW_REQUESTS };
         let mut requests =
             Overlap::new(chunks.into_iter().map(|chunk| self.send_chunk(operation.deadline(), action, chunk)));
+        let began = operation.now();
         let mut progress = Progress::new(&operation);
         let mut done = 0;
         // The first request runs alone, so that a denial or a request for approval happens only once.
-        while let Some(responses) = requests.next(|| if done == 0 { 1 } else { self.client.width(limits) }).await {
+        let mut limits = Limits { any: 1, near: FEW_REQUESTS };
+        while let Some(responses) = requests.next(|| self.client.width(limits)).await {
+            if done == 0 {
+                limits.any = max_requests(largest, operation.now().saturating_sub(began));
+            }
             match responses {
                 Ok(responses) => done += responses.len(),
                 Err(error) => {
@@ -212,6 +217,14 @@ impl<H: Host> Transit<'_, H> {
 
 fn verification_items(field: &'static str, pairs: &[(impl AsRef<[u8]>, impl AsRef<str>)]) -> Vec<SecretValue> {
     pairs.iter().map(|(input, proof)| input_item(input.as_ref(), Some((field, proof.as_ref())))).collect()
+}
+
+/// Returns the most requests in flight, if the largest has `bytes` and the first has taken `time`.
+fn max_requests(bytes: usize, time: Duration) -> usize {
+    // That time may be the server's work, as with RSA, or the download. All requests must finish within their time limit
+    // even if they then take turns.
+    let within_limit = ATTEMPT_TIMEOUT.as_millis() / time.as_millis().max(1);
+    (BYTES_IN_FLIGHT / bytes).min(within_limit.try_into().unwrap_or(usize::MAX)).max(FEW_REQUESTS)
 }
 
 /// Splits items into those of each request.
