@@ -41,6 +41,9 @@ struct Arguments {
     /// Instead of random seeds, check that clients recover from each stall in a matrix of workloads and timeouts
     #[arg(long, exclusive = true)]
     stalls: bool,
+    /// Run only the cells of --stalls whose calls read many secrets, and print the counts of each
+    #[arg(long, exclusive = true)]
+    stalled_batches: bool,
     /// Instead of random seeds, try every placement of up to this many faults in one change
     #[arg(long, value_name = "FAULTS", conflicts_with_all = ["seeds", "first_seed", "seed", "leases", "slow", "variants"])]
     exhaustive: Option<usize>,
@@ -81,6 +84,9 @@ pub(crate) fn main() -> ExitCode {
     }
     if all.stalls {
         return stalls::check_matrix();
+    }
+    if all.stalled_batches {
+        return stalls::report_batches();
     }
     let plan = Plan {
         leases: all.leases,

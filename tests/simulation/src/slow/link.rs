@@ -52,6 +52,7 @@ struct State {
     limits_connecting: bool,
     /// The node of each idle connection.
     idle: RefCell<Vec<Origin>>,
+    connections: Cell<u32>,
     notices: RefCell<Vec<&'static str>>,
 }
 
@@ -64,6 +65,7 @@ impl Link {
             delays,
             limits_connecting,
             idle: RefCell::default(),
+            connections: Cell::default(),
             notices: RefCell::default(),
         }))
     }
@@ -79,6 +81,11 @@ impl Link {
         self.0.notices.take()
     }
 
+    /// Returns how many connections the client has begun to open.
+    pub(crate) fn connections(&self) -> u32 {
+        self.0.connections.get()
+    }
+
     /// Takes an idle connection, or opens one.
     async fn connect(&self, request: &Request) -> Result<(), Failure> {
         let State { world, delays, idle, limits_connecting, .. } = &*self.0;
@@ -87,6 +94,7 @@ impl Link {
             idle.borrow_mut().swap_remove(position);
             return Ok(());
         }
+        self.0.connections.update(|count| count + 1);
         let (needed, limit) = (delays.get().connect, request.connect_timeout());
         world.trace(|| format!("  connecting to {} within {} ms", request.node(), limit.as_millis()));
         if *limits_connecting && needed >= limit {

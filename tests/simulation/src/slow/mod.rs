@@ -2,7 +2,7 @@
 //!
 //! It injects no faults, and has its own seeds (`--slow`).
 
-mod link;
+pub(crate) mod link;
 
 use std::cell::Cell;
 use std::fmt::Debug;

@@ -2,13 +2,17 @@
 //!
 //! A plain client never repeats a request, so a server with spare capacity always works off its queue. The matrix runs
 //! every source of requests with each layout, timeout and stall. Each cell has a fixed seed.
+//!
+//! Calls on many secrets need a larger server, and have limits on their counts too. [`batches`] has their cells.
 
+mod batches;
 mod fleet;
 mod source;
 
 use std::process::ExitCode;
 use std::time::Duration;
 
+use self::batches::Detail;
 use self::source::Source;
 use crate::overload::Layout;
 
@@ -68,7 +72,8 @@ impl Cell {
     }
 }
 
-/// Runs every cell, and prints those that don't recover. Fails unless they are exactly the [`UNCURED`] ones.
+/// Runs every cell, and prints those that don't recover. Fails unless they are exactly the [`UNCURED`] ones, and the
+/// [`batches`] keep their limits.
 pub(crate) fn check_matrix() -> ExitCode {
     let cells = Cell::all();
     let mut uncured = 0;
@@ -92,5 +97,11 @@ pub(crate) fn check_matrix() -> ExitCode {
         );
     }
     println!("{} cells, {uncured} uncured, {unexpected} unexpected", cells.len());
-    if unexpected == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    let batches_pass = batches::check(Detail::Rows);
+    if unexpected == 0 && batches_pass { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+/// Runs only the [`batches`], and prints the counts of each cell.
+pub(crate) fn report_batches() -> ExitCode {
+    if batches::check(Detail::Cells) { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
