@@ -38,7 +38,9 @@ def _selected(part: Part) -> None:
 def _run(part: Part, arguments: list[str]) -> None:
     """Counts each case as a test, and an inconclusive one as skipped."""
     secrets_api = os.environ.get("SECRETS_API") or str(built.program("secrets-api"))
-    status, text = run([*COMMAND, *arguments], timeout=LIMIT, env={**_environment(), "SECRETS_API": secrets_api})
+    baokit = os.environ.get("BAOKIT") or str(built.program("baokit"))
+    env = {**_environment(), "SECRETS_API": secrets_api, "BAOKIT": baokit}
+    status, text = run([*COMMAND, *arguments], timeout=LIMIT, env=env)
     for verdict, case in VERDICT.findall(text):
         if verdict == "inconclusive":
             part.skipped += 1

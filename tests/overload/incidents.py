@@ -11,6 +11,7 @@ from contextlib import ExitStack
 from functools import partial
 from itertools import product
 
+import batches
 import small_node
 from children import CannotRun
 from measuring import Figure, Reader, failures, read_until, recovery, sleep_until, warm_up
@@ -107,6 +108,8 @@ def _token_count(cluster: Cluster) -> int:
     return len(cluster.request("auth/token/accessors?list=true")["data"]["keys"])
 
 
+# These cases are mostly idle, and need only one node.
+CONCURRENT_CASES = small_node.CASES | batches.CASES
 CASES: dict[str, Callable[[Cluster, type[Replica], str], Iterator[Figure]]] = {
     **{f"audit-{seconds}": partial(audit_stall, seconds) for seconds in (3, 6, 12)},
     "audit-6-missing": partial(audit_stall, 6, is_missing=True),
@@ -114,7 +117,7 @@ CASES: dict[str, Callable[[Cluster, type[Replica], str], Iterator[Figure]]] = {
     # On a busy machine, the retries of 100 readers can delay the write's retry beyond a short stall, which hides the deadlock.
     "disk-6-few": partial(disk_stall, 6, 40),
     "start": mass_start,
-    **small_node.CASES,
+    **CONCURRENT_CASES,
 }
 TOPOLOGIES = ["node", "balancer"]
 LIBRARIES: dict[str, type[Replica]] = {"hvac": Hvac, "baokit": Baokit}
@@ -131,11 +134,13 @@ def main() -> int:
     arguments = parser.parse_args()
     verdicts = []
     for case, topology in product(arguments.case, arguments.on):
-        if case not in small_node.CASES:
+        if case not in CONCURRENT_CASES:
             results = {library: _run(case, topology, library) for library in arguments.client}
             verdicts.append(_report(f"{case}, {topology}", results))
     if "node" in arguments.on:
-        verdicts += _run_concurrently([case for case in arguments.case if case in small_node.CASES], arguments.client)
+        # The small nodes' load is close to a threshold, so keep the batches' bursts away from them.
+        for group in (small_node.CASES, batches.CASES):
+            verdicts += _run_concurrently([case for case in arguments.case if case in group], arguments.client)
     if not verdicts:
         parser.error("the selected cases need --on node")
     print("cases:", ", ".join(f"{verdicts.count(it)} {it}" for it in ("passed", "failed", "inconclusive")))

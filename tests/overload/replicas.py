@@ -61,6 +61,14 @@ class Baokit:
             if error.code != "SECRET_NOT_FOUND":
                 raise
 
+    def read_many(self, paths: list[str]) -> None:
+        for result in self._client.read_many(f"openbao+kv2://secret/{path}" for path in paths):
+            if isinstance(result, BaokitError):
+                raise result
+
+    def scan(self, folder: str) -> None:
+        self._client.kv2("secret").scan(folder)
+
     def write(self) -> None:
         self._client.write(URI, {"password": "second"})
 
@@ -79,6 +87,15 @@ class Hvac:
     def read_missing(self) -> None:
         with suppress(hvac.exceptions.InvalidPath):
             self._client.secrets.kv.v2.read_secret_version(f"{PATH}-missing", raise_on_deleted_version=True)
+
+    def read_many(self, paths: list[str]) -> None:
+        for path in paths:
+            self._client.secrets.kv.v2.read_secret_version(path, raise_on_deleted_version=True)
+
+    def scan(self, folder: str) -> None:
+        for name in self._client.secrets.kv.v2.list_secrets(folder)["data"]["keys"]:
+            if name.endswith("/"):
+                self.scan(f"{folder}/{name.removesuffix('/')}")
 
     def write(self) -> None:
         self._client.secrets.kv.v2.create_or_update_secret(PATH, {"password": "second"})
