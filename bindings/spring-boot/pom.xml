@@ -20,6 +20,7 @@
     <maven.compiler.release>25</maven.compiler.release>
     <boot3.version>3.5.16</boot3.version>
     <boot4.version>4.2.1</boot4.version>
+    <cloud.version>5.1.1</cloud.version>
   </properties>
 
   <dependencies>
@@ -78,6 +79,20 @@
       <artifactId>opentelemetry-api</artifactId>
       <version>1.49.0</version>
       <scope>provided</scope>
+    </dependency>
+    <dependency>
+      <groupId>org.springframework.cloud</groupId>
+      <artifactId>spring-cloud-context</artifactId>
+      <version>${cloud.version}</version>
+      <scope>provided</scope>
+      <exclusions><exclusion><groupId>*</groupId><artifactId>*</artifactId></exclusion></exclusions>
+    </dependency>
+    <dependency>
+      <groupId>org.springframework.cloud</groupId>
+      <artifactId>spring-cloud-openfeign-core</artifactId>
+      <version>${cloud.version}</version>
+      <scope>provided</scope>
+      <exclusions><exclusion><groupId>*</groupId><artifactId>*</artifactId></exclusion></exclusions>
     </dependency>
 
     <!-- Boot 4 moved the health and Flyway interfaces to these modules, with new package names. -->

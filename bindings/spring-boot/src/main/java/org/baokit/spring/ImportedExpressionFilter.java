@@ -1,9 +1,15 @@
 package org.baokit.spring;
 
+import static org.springframework.context.ConfigurableApplicationContext.ENVIRONMENT_BEAN_NAME;
+
 import java.util.List;
 import org.springframework.beans.factory.config.BeanExpressionContext;
 import org.springframework.beans.factory.config.BeanExpressionResolver;
+import org.springframework.beans.factory.config.BeanFactoryPostProcessor;
+import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.core.env.ConfigurableEnvironment;
+import org.springframework.util.ClassUtils;
 
 /**
  * Skips the evaluation of text whose expressions all come from imported values. {@code @Value}
@@ -13,18 +19,14 @@ import org.springframework.context.ConfigurableApplicationContext;
 record ImportedExpressionFilter(BeanExpressionResolver resolver, List<SecretImporter> importers)
     implements BeanExpressionResolver {
   private static final String START = "#{";
+  private static final boolean HAS_CLOUD =
+      ClassUtils.isPresent(
+          "org.springframework.cloud.context.named.NamedContextFactory",
+          ImportedExpressionFilter.class.getClassLoader());
 
-  /** Wraps the context's resolver, if the application or one of its parents has imports. */
   static void register(ConfigurableApplicationContext context) {
     // The context has no resolver until it is refreshed.
-    context.addBeanFactoryPostProcessor(
-        beans -> {
-          List<SecretImporter> importers = ImportedSecret.importers(context.getEnvironment());
-          if (!importers.isEmpty()) {
-            beans.setBeanExpressionResolver(
-                new ImportedExpressionFilter(beans.getBeanExpressionResolver(), importers));
-          }
-        });
+    context.addBeanFactoryPostProcessor(new Installer());
   }
 
   @Override
@@ -48,5 +50,22 @@ record ImportedExpressionFilter(BeanExpressionResolver resolver, List<SecretImpo
       }
     }
     return rest.indexOf(START) >= 0;
+  }
+
+  /** Wraps a context's resolver, if the application or one of its parents has imports. */
+  static final class Installer implements BeanFactoryPostProcessor {
+    @Override
+    public void postProcessBeanFactory(ConfigurableListableBeanFactory beans) {
+      var environment = beans.getBean(ENVIRONMENT_BEAN_NAME, ConfigurableEnvironment.class);
+      List<SecretImporter> importers = ImportedSecret.importers(environment);
+      if (!importers.isEmpty()) {
+        beans.setBeanExpressionResolver(
+            new ImportedExpressionFilter(beans.getBeanExpressionResolver(), importers));
+      }
+      // Even without imports: AOT fixes the children's beans in a build that may have none.
+      if (HAS_CLOUD) {
+        beans.addBeanPostProcessor(new NamedContextPostProcessor());
+      }
+    }
   }
 }

@@ -5,12 +5,16 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import java.io.ByteArrayOutputStream;
+import java.io.File;
 import java.io.IOException;
 import java.io.PrintStream;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.HashMap;
 import java.util.Map;
+import java.util.concurrent.TimeUnit;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
 import org.baokit.spring.BaokitAutoConfiguration;
 import org.baokit.spring.BaokitDataSourceAutoConfiguration;
 import org.junit.jupiter.api.AfterEach;
@@ -106,5 +110,37 @@ abstract class ApplicationFixture {
     String text = log().substring(before);
     assertThat(text).contains("APPLICATION FAILED TO START");
     return text.substring(text.indexOf("APPLICATION FAILED TO START"));
+  }
+
+  /**
+   * Runs an application without the jars that match {@code libraries}, and returns its output. Uses
+   * another JVM, because a filtering class loader would only affect the conditions.
+   */
+  String runWithout(String libraries, String properties, Class<?> source) throws Exception {
+    String classPath =
+        Stream.of(System.getProperty("java.class.path").split(File.pathSeparator))
+            .filter(entry -> !entry.matches(".*(" + libraries + ").*\\.jar"))
+            .collect(Collectors.joining(File.pathSeparator));
+    Files.writeString(folder.resolve("application.properties"), properties);
+    Path output = folder.resolve("output");
+    Process java =
+        new ProcessBuilder(
+                Path.of(System.getProperty("java.home"), "bin", "java").toString(),
+                "-XX:TieredStopAtLevel=1",
+                "-cp",
+                classPath,
+                "org.springframework.boot.SpringApplication",
+                "--spring.main.web-application-type=none",
+                "--spring.main.sources=" + source.getName())
+            .directory(folder.toFile())
+            .redirectErrorStream(true)
+            .redirectOutput(output.toFile())
+            .start();
+    try {
+      assertThat(java.waitFor(3, TimeUnit.MINUTES)).isTrue();
+    } finally {
+      java.destroyForcibly();
+    }
+    return Files.readString(output);
   }
 }

@@ -3,17 +3,11 @@ package org.baokit.springtests;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import com.zaxxer.hikari.HikariDataSource;
-import java.io.File;
 import java.lang.management.ManagementFactory;
-import java.nio.file.Files;
-import java.nio.file.Path;
 import java.sql.Connection;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
-import java.util.concurrent.TimeUnit;
-import java.util.stream.Collectors;
-import java.util.stream.Stream;
 import javax.management.ObjectName;
 import javax.sql.DataSource;
 import org.baokit.BlockingClient;
@@ -202,36 +196,10 @@ class DataSourceTest extends ApplicationFixture {
     assertThat(List.of(sessionUser(context))).isEqualTo(Servers.users("cleared"));
   }
 
-  /** Uses another JVM, because a filtering class loader would only affect the conditions. */
   @Test
   void missingHikariGivesAnalysis() throws Exception {
-    String classPath =
-        Stream.of(System.getProperty("java.class.path").split(File.pathSeparator))
-            .filter(entry -> !entry.matches(".*(HikariCP|flyway|liquibase|spring-cloud).*\\.jar"))
-            .collect(Collectors.joining(File.pathSeparator));
-    Files.writeString(
-        folder.resolve("application.properties"),
-        ROOT + Servers.pool("nohikari") + "baokit.datasource.owner-role=app");
-    Path output = folder.resolve("output");
-    Process java =
-        new ProcessBuilder(
-                Path.of(System.getProperty("java.home"), "bin", "java").toString(),
-                "-XX:TieredStopAtLevel=1",
-                "-cp",
-                classPath,
-                "org.springframework.boot.SpringApplication",
-                "--spring.main.web-application-type=none",
-                "--spring.main.sources=" + Minimal.class.getName())
-            .directory(folder.toFile())
-            .redirectErrorStream(true)
-            .redirectOutput(output.toFile())
-            .start();
-    try {
-      assertThat(java.waitFor(3, TimeUnit.MINUTES)).isTrue();
-    } finally {
-      java.destroyForcibly();
-    }
-    assertThat(Files.readString(output))
+    String properties = ROOT + Servers.pool("nohikari") + "baokit.datasource.owner-role=app";
+    assertThat(runWithout("HikariCP|flyway|liquibase|spring-cloud", properties, Minimal.class))
         .containsSubsequence("needs HikariCP", "Action:", "com.zaxxer:HikariCP")
         .doesNotContain("NoClassDefFoundError");
   }
