@@ -19,12 +19,12 @@ GUIDE = ROOT / "docs" / "guide" / "spring-boot.md"
 JAR = Path("target") / "notes.jar"
 # The edits of the example's pom.xml for each variant.
 BOOT_3 = {"4.2.1": "3.5.16", "starter-webmvc": "starter-web", "starter-flyway": "starter"}
-CLOUD_VAULT = BOOT_3 | {
+CLOUD_VAULT = {
     "org.baokit": "org.springframework.cloud",
     "baokit-spring-boot-starter": "spring-cloud-starter-vault-config",
-    f"<version>{repository.version()}</version>": "<version>4.3.0</version></dependency><dependency>"
+    f"<version>{repository.version()}</version>": "<version>5.1.1</version></dependency><dependency>"
     "<groupId>org.springframework.cloud</groupId><artifactId>spring-cloud-vault-config-databases</artifactId>"
-    "<version>4.3.0</version>",
+    "<version>5.0.0</version>",
 }
 
 
@@ -46,7 +46,7 @@ def spring_more(part: Part) -> None:
         jar = _variant(part, Path(folder) / "boot-3", BOOT_3)
         other = _variant(part, Path(folder) / "cloud-vault", CLOUD_VAULT, TESTS / "cloud-vault.properties")
         _load(part, "the example on Boot 3.5", [jar], "example: ok", env)
-        _load(part, "the example beside Spring Cloud Vault", ["--cloud-vault", other, jar], "comparison: ok", env)
+        _load(part, "the example beside Spring Cloud Vault", ["--cloud-vault", other, EXAMPLE / JAR], "comparison: ok", env)
 
 
 def _prepare(part: Part) -> dict[str, str]:
