@@ -40,7 +40,7 @@ pub struct Rotate {
     /// The generated value's length [default: 32]
     #[arg(long, requires = "recorded", conflicts_with = "Input")]
     length: Option<usize>,
-    /// The generated value's characters [default: letters and digits]
+    /// Lists each character to choose from, without ranges such as a-z or names such as hex [default: letters and digits]
     #[arg(long, requires = "recorded", conflicts_with = "Input", value_name = "CHARACTERS")]
     alphabet: Option<String>,
     /// Rotates only if the last rotation is this old, such as 30d, or has failed

@@ -62,7 +62,8 @@ impl Generator {
         self
     }
 
-    /// Sets the characters to choose from; ASCII letters and digits by default.
+    /// Sets the characters to choose from; ASCII letters and digits by default. List each one: `a-z` is three
+    /// characters, not a range, and `hex` isn't a name.
     ///
     /// # Errors
     /// [`Code::InvalidValue`] if there are fewer than two characters, or if one is repeated, which would bias the
@@ -71,7 +72,8 @@ impl Generator {
         let alphabet: Vec<char> = characters.chars().collect();
         let mut seen = HashSet::default();
         if !alphabet.iter().all(|character| seen.insert(u32::from(*character))) || alphabet.len() < 2 {
-            return Err(Self::invalid_value_error("its alphabet needs at least two characters and no duplicates"));
+            let error = Self::invalid_value_error("its alphabet needs at least two characters and no duplicates");
+            return Err(error.with_advice("list each character once, without ranges such as a-z or names such as hex"));
         }
         self.alphabet = alphabet;
         Ok(self)
