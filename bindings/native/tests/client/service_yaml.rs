@@ -217,6 +217,9 @@ async fn bom_and_crlf_are_accepted_and_parse_errors_name_cause() {
         ),
         ("two", format!("{text}---\n{text}").into_bytes(), "a second document after ---, and only one is read (line"),
         ("twice", format!("{text}secret: canary\n").into_bytes(), "the same key twice (line 4)"),
+        ("number", format!("{text}    7: a\n    '7': canary\n").into_bytes(), "the same key twice (line 5)"),
+        ("merges", format!("{text}    <<: {{a: 1}}\n    <<: {{a: canary}}\n").into_bytes(), "`<<: [*a, *b]`"),
+        ("sops", format!("{text}sops:\n  mac: ENC[AES256_GCM,data:canary]\n").into_bytes(), "`sops -d`"),
     ] {
         let file = File::new(name, content);
         let error = file.strategy().read("yaml://secret/app", None).await.unwrap_err().to_string();

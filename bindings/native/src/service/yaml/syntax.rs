@@ -3,15 +3,22 @@
 
 use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle, Tag};
 
+use super::keys::Position;
+
 /// Returns the first problem and its line number. Stops at a syntax error, which the deserializer reports.
 pub(super) fn find_misread(text: &str) -> Option<(&'static str, usize)> {
     let (mut after_scalar, mut scalar_line) = ("", 0);
+    let mut position = Position::default();
     for (event, span) in Parser::new_from_str(text).map_while(Result::ok) {
+        let is_key = position.advance(&event);
         if event.tag().is_some_and(|tag| !is_known(tag)) {
             let line = span.tag_start().unwrap_or(span.start).line();
             return Some(("an unknown tag; quote a value that starts with !", line));
         }
         let Event::Scalar { value, style, anchor_id, tag, .. } = &event else { continue };
+        if is_key && matches!(style, ScalarStyle::Plain { .. }) && is_json_key_after_comment(value) {
+            return Some(("a comment that starts with // or /*; remove it, or start it with #", span.start.line()));
+        }
         if matches!(style, ScalarStyle::Plain { .. }) && is_read_as_null(value) {
             let is_omitted = value.is_empty() || span.is_empty();
             let line = if is_omitted { scalar_line } else { span.start.line() };
@@ -36,6 +43,11 @@ pub(super) fn find_misread(text: &str) -> Option<(&'static str, usize)> {
 
 fn is_known(tag: &Tag) -> bool {
     tag.is_yaml_core_schema() || tag.suffix_in_namespace("tag:yaml.org,2002:").is_some_and(|name| name == "binary")
+}
+
+/// If JSON is read as YAML, a comment becomes a part of the next key: `// note "password"`.
+fn is_json_key_after_comment(key: &str) -> bool {
+    (key.starts_with("//") || key.starts_with("/*")) && key.ends_with('"')
 }
 
 fn is_read_as_null(value: &str) -> bool {
