@@ -5,6 +5,7 @@ mod connection;
 mod difference;
 mod environment;
 mod error;
+mod expansion;
 mod kv1;
 mod login;
 mod operations;

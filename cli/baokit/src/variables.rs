@@ -1,10 +1,9 @@
-//! Turns the keys of secrets into environment variables, and finds `${NAME}` in env files. `run`, `export` and
-//! `import` share these rules.
+//! Turns the keys of secrets into environment variables. `run`, `export` and `import` share these rules.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 
-use baokit::doctor::dotenv::{self, Assignment};
+use baokit::doctor::dotenv;
 
 use crate::environment::identity;
 use crate::error::{Error, Result};
@@ -60,18 +59,12 @@ impl Names {
     }
 }
 
-/// Replaces `-`, `.` and `/` in `key` with `_`, and converts it to upper case unless `keeps_case` is set.
+/// Replaces `-`, `.` and `/` in `key` with `_`. Converts it to upper case, unless `keeps_case` is set or that would
+/// hide the variable from the tool that reads it.
 pub fn name_of(key: &str, keeps_case: bool) -> String {
     let name = key.replace(['-', '.', '/'], "_");
-    if keeps_case { name } else { name.to_ascii_uppercase() }
-}
-
-/// Returns the name of the first of `keys` that upper case would hide from the tool that reads it.
-pub fn case_sensitive_name(keys: impl Iterator<Item = String>) -> Option<String> {
-    let is_affected = |name: &String| {
-        CASE_SENSITIVE_PREFIXES.iter().any(|prefix| name.starts_with(prefix)) && *name != name.to_ascii_uppercase()
-    };
-    keys.map(|key| name_of(&key, true)).find(is_affected)
+    let is_case_sensitive = CASE_SENSITIVE_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
+    if keeps_case || is_case_sensitive { name } else { name.to_ascii_uppercase() }
 }
 
 /// Checks that a shell accepts `name` as a variable.
@@ -97,29 +90,4 @@ pub fn is_reserved(name: &str) -> bool {
     // Windows ignores the case, and elsewhere tools read `https_proxy` and `npm_config_…`.
     let name = name.to_ascii_uppercase();
     RESERVED.split(' ').any(|reserved| reserved == name) || RESERVED_PREFIXES.split(' ').any(|it| name.starts_with(it))
-}
-
-/// Returns the first `${NAME}` in `assignment` that other tools would expand, because its file has `defined` it.
-pub fn unexpanded_name<'a>(assignment: &'a Assignment, defined: &BTreeSet<&str>) -> Option<&'a str> {
-    let used = assignment.variables().iter().filter_map(|offset| variable(assignment.value.get(*offset..)?));
-    used.map(|variable| variable.name).find(|name| defined.contains(name))
-}
-
-/// `${NAME}` or `${NAME:-default}`.
-pub struct Variable<'a> {
-    pub name: &'a str,
-    pub default: Option<&'a str>,
-    pub length: usize,
-}
-
-/// Parses the variable that `text` starts with.
-pub fn variable(text: &str) -> Option<Variable<'_>> {
-    let rest = text.strip_prefix("${")?;
-    let (inside, after) = rest.split_at_checked(rest.find(['{', '}'])?)?;
-    let (name, default) = inside.split_once(":-").map_or((inside, None), |(name, default)| (name, Some(default)));
-    (dotenv::is_name(name) && after.starts_with('}')).then(|| Variable {
-        name,
-        default,
-        length: inside.len() + "${}".len(),
-    })
 }

@@ -13,7 +13,7 @@ use zeroize::Zeroizing;
 use super::{parse, prompt};
 use crate::error::{Error, Result};
 use crate::streams;
-use crate::transfer::{is_own_envelope, require_lossless_json, without_envelope, without_own_envelope};
+use crate::transfer::{comment_error, is_own_envelope, require_lossless_json, without_envelope, without_own_envelope};
 
 #[derive(Debug, clap::Args)]
 pub struct Input {
@@ -85,7 +85,7 @@ impl Input {
                     Some(_) => "correct the JSON, or remove --parse-json to store text",
                     None => "to store text in one key, use write and add #KEY to the path",
                 };
-                error.about(uri.to_owned()).with_advice(advice)
+                comment_error(json).unwrap_or_else(|| error.about(uri.to_owned()).with_advice(advice).into())
             })?;
             require_lossless_json(json)?;
             return Ok(value);

@@ -11,7 +11,7 @@ use super::input::Input;
 use super::{Format, folder, parse};
 use crate::connection::Target;
 use crate::error::{Error, Result};
-use crate::transfer::{members, without_own_envelope};
+use crate::transfer::{foreign, members, without_own_envelope};
 use crate::{difference, output, shell};
 
 /// The limit for a read that only serves a note.
@@ -104,8 +104,12 @@ async fn describe_removed(
 
 pub async fn patch(client: &Client, Update { target, cas }: &Update) -> Result<()> {
     let Arguments { uri, input, format } = target;
+    let value = input.value(uri)?;
+    if parse(uri)?.fragment().is_none() {
+        foreign::reject_document(value.expose())?;
+    }
     // A response of OpenBao isn't unwrapped here, so that there is a way to store data of that shape.
-    let changes = without_own_envelope(input.value(uri)?);
+    let changes = without_own_envelope(value);
     let change = client.patch_with(uri, changes, WriteOptions::new().cas(*cas)).await?;
     format.print(&json!(change), &wrote(change.new_version))
 }

@@ -47,7 +47,7 @@ pub struct Naming {
 /// Everything that determines a [`Delivery`], except the values.
 pub struct Layout<'a> {
     pub outputs: &'a [Output],
-    /// The names that `--expand` replaced before any secret was read.
+    /// The names that were expanded in env files, before any secret was read.
     pub expanded: &'a BTreeSet<String>,
     /// The names that are meant to hold a reference.
     pub literal: &'a [String],
@@ -87,10 +87,6 @@ impl Layout<'_> {
                     let mut keys = keys(reference, value.expose())?;
                     // YAML stores a null for a key without a value.
                     keys.retain(|(_, value)| !value.is_null());
-                    if !self.naming.keep_case {
-                        let prefixed = keys.iter().map(|(key, _)| format!("{prefix}{key}"));
-                        surprises::warn_if_case_matters(prefixed, &reference.uri);
-                    }
                     for (key, value) in keys {
                         let origin = format!("key {key:?} of {}", reference.uri);
                         let name = names.assign(&format!("{prefix}{key}"), &origin)?;

@@ -17,12 +17,11 @@ use super::treatment::Treatment;
 use crate::connection::FileNames;
 use crate::environment::{Environment, identity};
 use crate::error::{Error, Result};
-use crate::variables::{Variable, unexpanded_name, variable};
+use crate::expansion::{Expander, Selection, Variable};
+use crate::transfer::foreign;
 use crate::{streams, uri};
 
 const MAX_FILE: usize = 1024 * 1024;
-/// The limit for the values that replace a `${NAME}`, in total. Each line could double it.
-const MAX_EXPANSION: usize = 16 * 1024 * 1024;
 /// In a URI, a variable can supply several segments or names, but no key or parameter.
 const ESCAPED_IN_URI: &AsciiSet = &uri::ESCAPED.remove(b'/').remove(b',');
 
@@ -31,10 +30,11 @@ pub struct EnvFiles<'a> {
     /// The variables before any file was loaded.
     inherited: Environment,
     treatment: &'a Treatment,
+    /// Whether `--expand` is given.
     expands: bool,
     /// The last assignment of each name, with its file's position among the arguments.
     outputs: BTreeMap<OsString, (usize, Output)>,
-    expanded: usize,
+    expander: Expander,
     /// The variables that were expanded in the values of others.
     pub used: BTreeSet<String>,
     pub names: FileNames,
@@ -49,7 +49,7 @@ impl<'a> EnvFiles<'a> {
             treatment,
             expands,
             outputs: BTreeMap::new(),
-            expanded: 0,
+            expander: Expander::default(),
             used: BTreeSet::new(),
             names: FileNames::default(),
         }
@@ -62,7 +62,9 @@ impl<'a> EnvFiles<'a> {
         let lines: Result<Vec<_>, _> = dotenv::parse_lines(&text).into_iter().collect();
         let lines = lines.map_err(|problem| Error::usage(problem).context(path.display()))?;
         let assigned = lines.iter().filter_map(|line| if let Line::Assignment(it) = line { Some(it) } else { None });
-        let defined: BTreeSet<_> = assigned.map(|assignment| assignment.name.as_str()).collect();
+        foreign::reject_variables(&text, assigned.clone().map(|it| (it.name.as_str(), it.line)))
+            .map_err(|error| error.context(path.display()))?;
+        let defined: BTreeSet<_> = assigned.map(|assignment| assignment.name.clone()).collect();
         for line in &lines {
             let assignment = match line {
                 Line::Assignment(assignment) => assignment,
@@ -76,10 +78,8 @@ impl<'a> EnvFiles<'a> {
             if let Some(warning) = assignment.ambiguity() {
                 log::warn!("{subject}: {warning}");
             }
-            if let Some(name) = unexpanded_name(assignment, &defined).filter(|_| !self.expands) {
-                log::warn!("{subject} keeps ${{{name}}} as it is: add --expand, or put the value in single quotes");
-            }
-            let output = self.assign(assignment, &subject, path)?;
+            let offsets = self.select_variables(assignment, &defined, &subject);
+            let output = self.assign(assignment, &offsets, &subject, path)?;
             self.outputs.insert(identity(name), (position, output));
             self.names.assigned.insert(identity(name));
         }
@@ -110,14 +110,28 @@ impl<'a> EnvFiles<'a> {
         }
     }
 
-    fn assign(&mut self, assignment: &Assignment, subject: &str, path: &Path) -> Result<Output> {
+    /// Returns the offsets of the variables to expand, and warns if one of the file's `defined` names stays.
+    fn select_variables(&self, assignment: &Assignment, defined: &BTreeSet<String>, subject: &str) -> Vec<usize> {
+        if self.expands {
+            return assignment.variables().to_vec();
+        }
+        let is_earlier = |name: &str| self.outputs.contains_key(&identity(name));
+        let Selection { offsets, kept } = Selection::new(assignment, is_earlier, defined);
+        if let Some(name) = kept {
+            log::warn!("{subject} keeps ${{{name}}} as it is: add --expand, or put the value in single quotes");
+        }
+        offsets
+    }
+
+    fn assign(&mut self, assignment: &Assignment, offsets: &[usize], subject: &str, path: &Path) -> Result<Output> {
         let Assignment { name, value, .. } = assignment;
-        let content = match self.treatment.is_literal(name) {
-            true => {
-                let text = self.expand(assignment, 0..value.len(), Position::Text);
-                Content::Template(Vec::new(), text.map_err(|error| error.context(subject))?)
-            }
-            false => Content::of_variable(value, subject, &mut |range, at| self.expand(assignment, range, at))?,
+        let is_literal = self.treatment.is_literal(name);
+        let mut expand = |range, at| self.expand(assignment, offsets, range, at);
+        let content = if is_literal {
+            let text = expand(0..value.len(), Position::Text);
+            Content::Template(Vec::new(), text.map_err(|error| error.context(subject))?)
+        } else {
+            Content::of_variable(value, subject, &mut expand)?
         };
         if let Some(text) = content.as_literal() {
             self.environment.set(name, text);
@@ -127,58 +141,50 @@ impl<'a> EnvFiles<'a> {
         Ok(Output::Variable(name.clone(), content))
     }
 
-    /// Returns a part of the value, with its variables replaced if `--expand` is given.
-    fn expand(&mut self, assignment: &Assignment, range: Range<usize>, at: Position) -> Result<Zeroizing<String>> {
-        let part = |range| assignment.value.get(range).unwrap_or_default();
-        let offsets = if self.expands { assignment.variables() } else { &[] };
-        let offsets = offsets.get(offsets.partition_point(|offset| *offset < range.start)..).unwrap_or_default();
-        let (mut pieces, mut done) = (Vec::new(), range.start);
-        for &offset in offsets.iter().take_while(|offset| **offset < range.end) {
-            let invalid =
-                || Error::usage("only ${NAME} and ${NAME:-default} are expanded; single quotes keep the text");
-            let variable = variable(part(offset..range.end)).ok_or_else(invalid)?;
-            let value = self.value_of(&variable)?;
+    /// Returns a part of the value, with the variables at `offsets` replaced.
+    fn expand(
+        &mut self,
+        assignment: &Assignment,
+        offsets: &[usize],
+        range: Range<usize>,
+        at: Position,
+    ) -> Result<Zeroizing<String>> {
+        let mut expander = self.expander;
+        let text = expander.replace(&assignment.value, range, offsets, |variable| {
+            let value = self.value_of(variable)?;
             if identity(variable.name) != identity(&assignment.name) {
                 self.used.insert(variable.name.to_owned());
             }
-            self.expanded += value.len();
-            if self.expanded > MAX_EXPANSION {
-                return Err(Error::usage(format!("the variables expand to more than {} MiB", MAX_EXPANSION >> 20)));
-            }
-            pieces.push(Zeroizing::new(part(done..offset).to_owned()));
-            pieces.push(match at {
+            Ok(match at {
                 Position::Text => value,
                 Position::Uri => utf8_percent_encode(&value, ESCAPED_IN_URI).to_string().into(),
-            });
-            done = offset + variable.length;
-        }
-        Ok(pieces.iter().map(|it| it.as_str()).chain([part(done..range.end)]).collect::<Vec<_>>().concat().into())
+            })
+        });
+        self.expander = expander;
+        text
     }
 
-    fn value_of(&self, &Variable { name, default, .. }: &Variable<'_>) -> Result<Zeroizing<String>> {
+    fn value_of(&self, variable: &Variable<'_>) -> Result<Zeroizing<String>> {
+        let name = variable.name;
         let not_unicode = || Error::usage(format!("{name} isn't valid Unicode, so it can't be expanded"));
         let value = self.environment.get(name).map(|value| value.to_str().ok_or_else(not_unicode)).transpose()?;
-        let secret = match (self.outputs.get(&identity(name)), value) {
-            (Some((_, Output::Variable(_, Content::Whole(placeholder)))), _) => {
-                Some(placeholder.reference.uri.as_str())
-            }
-            (Some((_, Output::Variable(..))), _) => Some("URI"),
-            (None, Some(value)) if self.treatment.refers_to_secret(name, value) => {
-                Some(if is_reference(value) { value } else { "URI" })
-            }
-            _ => None,
-        };
-        if default.is_some_and(is_reference) {
+        if variable.default.is_some_and(is_reference) {
             return Err(Error::usage(format!(
                 "the default of {name} can't be a reference: assign the reference, and put a bare {name} on the next line"
             )));
         }
-        if let Some(uri) = secret {
-            return Err(Error::usage(format!("${{{name}}} refers to a secret: write {{{{ {uri} }}}} instead")));
+        match (self.outputs.get(&identity(name)), value) {
+            (Some((_, Output::Variable(_, Content::Whole(placeholder)))), _) => {
+                return Err(variable.secret_error(Some(&placeholder.reference.uri)));
+            }
+            (Some((_, Output::Variable(..))), _) => return Err(variable.secret_error(None)),
+            (None, Some(value)) if self.treatment.refers_to_secret(name, value) => {
+                return Err(variable.secret_error(is_reference(value).then_some(value)));
+            }
+            _ => {}
         }
         let unset =
             || Error::usage(format!("{name} isn't set: set it on an earlier line, or write ${{{name}:-default}}"));
-        let value = value.filter(|value| !value.is_empty() || default.is_none()).or(default).ok_or_else(unset)?;
-        Ok(value.to_owned().into())
+        Ok(variable.select(value).ok_or_else(unset)?.to_owned().into())
     }
 }

@@ -17,7 +17,7 @@ struct Flags {
     /// Adds variables, references, placeholders and baokit's settings from a file. They replace those that are set
     #[arg(long, value_name = "FILE")]
     env_file: Vec<PathBuf>,
-    /// Expands ${NAME} in env files
+    /// Expands ${NAME} in env files also from the environment, and inside references
     #[arg(long, requires = "env_file")]
     expand: bool,
     /// Sets a variable for each key of a secret, or of a folder if the URI ends in a slash, in upper case
@@ -50,7 +50,7 @@ pub struct Layers {
 pub struct Loaded {
     /// All outputs in order. Inherited variables come first.
     pub outputs: Vec<Output>,
-    /// The names that `--expand` replaced.
+    /// The names that were expanded in env files.
     pub expanded: BTreeSet<String>,
     pub file_names: FileNames,
 }

@@ -7,7 +7,6 @@ use super::template::warn_about_variable;
 use super::treatment::Treatment;
 use crate::environment::Environment;
 use crate::error::{Error, Result};
-use crate::variables::case_sensitive_name;
 use crate::warnings::ONCE;
 
 /// Warns about each variable that holds a path and a key in a mount of `TENANT_ALLOWED_MOUNTS`, without a scheme.
@@ -39,12 +38,4 @@ pub fn reject_reference(name: &str, value: &str, origin: &str) -> Result<()> {
     }
     log::warn!(target: ONCE, "{message}");
     Ok(())
-}
-
-/// Warns if upper case hides any of `keys` from the tool that reads it. They include the prefix of `--from`.
-pub fn warn_if_case_matters(keys: impl Iterator<Item = String>, uri: &str) {
-    if let Some(name) = case_sensitive_name(keys) {
-        let upper = name.to_ascii_uppercase();
-        log::warn!(target: ONCE, "--from {uri} turns {name} into {upper}, but its case matters: add --keep-case");
-    }
 }

@@ -26,7 +26,7 @@ pub enum Position {
     Uri,
 }
 
-/// Returns a part of the text. `--expand` replaces its variables here, after parsing.
+/// Returns a part of the text. An env file's variables are replaced here, after parsing.
 pub type Expand<'a> = &'a mut dyn FnMut(Range<usize>, Position) -> Result<Zeroizing<String>>;
 
 /// What a variable or a file is set to.

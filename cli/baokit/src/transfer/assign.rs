@@ -95,7 +95,10 @@ async fn from_variables(
     variables: &Variables,
     naming: &Options,
 ) -> Result<BTreeMap<String, SecretValue>> {
-    let prefix = name_of(naming.prefix(), naming.keep_case);
+    let mut prefix = name_of(naming.prefix(), naming.keep_case);
+    if !naming.keep_case && variables.keys().all(|name| name.starts_with(&prefix.to_ascii_uppercase())) {
+        prefix.make_ascii_uppercase();
+    }
     let unprefixed = variables.iter().map(|(name, value)| match name.strip_prefix(&prefix) {
         Some(rest) if !rest.is_empty() => Ok((rest, value.as_str())),
         _ => Err(Error::usage(format!("{name} isn't {prefix} followed by a key: remove it, or change --prefix"))),
@@ -103,22 +106,28 @@ async fn from_variables(
     let variables = unprefixed.collect::<Result<BTreeMap<_, _>>>()?;
 
     let mut candidates = BTreeMap::<String, Vec<Candidate>>::new();
+    // Exports of 0.11 have `TF_VAR_REGION` for `TF_VAR_region`.
+    let mut in_upper_case = BTreeMap::<String, Vec<Candidate>>::new();
     let bar = if location.is_folder() { super::batch::progress_counter("Reading") } else { ProgressBar::hidden() };
     let mut entries = pin!(location.entries(client, Stages::Skip, &bar));
     while let Some(Entry { path, secret, .. }) = entries.try_next().await? {
         for (key, value) in secret.iter().flat_map(|secret| members(secret.expose())) {
             let is_named_exactly = !location.is_folder() && variables.contains_key(key.as_str());
-            let name = if is_named_exactly { key.clone() } else { name_of(&qualified(&path, key), naming.keep_case) };
+            let name = if is_named_exactly { key.clone() } else { unprefixed_name(&path, key, naming) };
+            let candidate = || Candidate { path: path.clone(), key: key.clone(), value: value.clone().into() };
+            let upper = name.to_ascii_uppercase();
             if variables.contains_key(name.as_str()) {
-                let candidate = Candidate { path: path.clone(), key: key.clone(), value: value.clone().into() };
-                candidates.entry(name).or_default().push(candidate);
+                candidates.entry(name).or_default().push(candidate());
+            } else if !naming.keep_case && variables.contains_key(upper.as_str()) {
+                in_upper_case.entry(upper).or_default().push(candidate());
             }
         }
     }
 
     let mut by_path = BTreeMap::<String, SecretValue>::new();
     for (name, value) in variables {
-        let (path, key, value) = match candidates.get(name).map_or(&[][..], Vec::as_slice) {
+        let matches = candidates.get(name).or_else(|| in_upper_case.get(name));
+        let (path, key, value) = match matches.map_or(&[][..], Vec::as_slice) {
             [old] => (&*old.path, &*old.key, old.replacement(value)),
             [] if !location.is_folder() => ("", name, value.into()),
             [] => {
@@ -138,4 +147,10 @@ async fn from_variables(
         }
     }
     Ok(by_path)
+}
+
+/// Returns the name that `export` gives a key, without the prefix. A prefix such as `TF_VAR_` decides its case.
+fn unprefixed_name(path: &str, key: &str, naming: &Options) -> String {
+    let name = name_of(&format!("{}{}", naming.prefix(), qualified(path, key)), naming.keep_case);
+    name.get(naming.prefix().len()..).unwrap_or_default().to_owned()
 }

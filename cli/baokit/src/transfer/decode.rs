@@ -6,10 +6,11 @@ use std::path::Path;
 use baokit::SecretValue;
 use baokit::doctor::dotenv::{self, Line, Problem};
 use baokit::service::api::UniqueKeys;
+use serde_json::Value;
 use zeroize::Zeroizing;
 
 use super::format::Format;
-use super::{MAX_DOCUMENT, misread};
+use super::{MAX_DOCUMENT, encode, expand, foreign, members, misread};
 use crate::error::{Error, Result};
 use crate::shell::{self, Variable};
 use crate::streams;
@@ -22,19 +23,16 @@ pub enum Input {
     Document(SecretValue),
 }
 
-/// Reads `file`, or standard input.
-pub fn read(file: Option<&Path>, format: Format) -> Result<Input> {
+/// Reads `file`, or standard input, for a secret or a folder.
+pub fn read(file: Option<&Path>, format: Format, is_folder: bool) -> Result<Input> {
     let text = streams::open(file).and_then(|input| dotenv::read_from(input, MAX_DOCUMENT));
-    text.map_err(Error::usage).and_then(|text| parse(&text, format)).map_err(|error| error.context(streams::name(file)))
+    let input = text.map_err(Error::usage).and_then(|text| parse(&text, format, is_folder));
+    input.map_err(|error| error.context(streams::name(file)))
 }
 
-fn parse(text: &str, format: Format) -> Result<Input> {
+fn parse(text: &str, format: Format, is_folder: bool) -> Result<Input> {
     let document = match format {
-        Format::Dotenv => {
-            let lines = dotenv::parse_lines(text);
-            misread::warn_of_unexpanded_names(lines.iter().flatten());
-            return variables(text, lines.into_iter().map(|it| variable(it?)).collect());
-        }
+        Format::Dotenv => return parse_dotenv(text),
         Format::Docker | Format::Github => return Err(Error::usage("this format can't be imported")),
         Format::Shell => return variables(text, shell::parse(text)),
         Format::Json => parse_json(text)?,
@@ -43,7 +41,34 @@ fn parse(text: &str, format: Format) -> Result<Input> {
     if !document.expose().is_object() {
         return Err(Error::usage("it must be a map of a secret's keys, or of a folder's paths"));
     }
-    misread::without_envelope(document).map(Input::Document)
+    // A folder's secrets may have any names, including `data` and `metadata`, as in a response of OpenBao.
+    let has_paths = is_folder && members(document.expose()).all(|(_, data)| data.is_object());
+    if let Err(error) = foreign::reject_document(document.expose())
+        && !is_export(text, document.expose(), has_paths)
+    {
+        return Err(error);
+    }
+    if has_paths { Ok(Input::Document(document)) } else { misread::without_envelope(document).map(Input::Document) }
+}
+
+/// Returns `true` if a document that looks like another tool's file is an export, and so was stored that way.
+///
+/// Only the layout can tell: a folder with a secret named `sops` may have the structure of an encrypted file.
+fn is_export(text: &str, document: &Value, has_paths: bool) -> bool {
+    if !has_paths {
+        return encode::is_exported_in(text, None, document);
+    }
+    document.get(foreign::SOPS_KEY).is_some_and(|data| encode::is_exported_in(text, Some(foreign::SOPS_KEY), data))
+}
+
+fn parse_dotenv(text: &str) -> Result<Input> {
+    let mut lines = dotenv::parse_lines(text);
+    let assignments = lines.iter_mut().filter_map(|line| match line {
+        Ok(Line::Assignment(assignment)) => Some(assignment),
+        _ => None,
+    });
+    expand::earlier_names(assignments.collect())?;
+    variables(text, lines.into_iter().map(|line| variable(line?)).collect())
 }
 
 /// Parses JSON. Rejects a repeated key, and an integer that would be rounded.
@@ -54,8 +79,22 @@ pub fn parse_json(text: &str) -> Result<SecretValue> {
 
 /// Rejects JSON that parsing would change: a repeated key, or an integer that would be rounded.
 pub fn require_lossless_json(text: &str) -> Result<()> {
-    serde_json::from_str::<UniqueKeys>(text).map_err(invalid_json)?;
+    serde_json::from_str::<UniqueKeys>(text)
+        .map_err(|error| comment_error(text).unwrap_or_else(|| invalid_json(error)))?;
     misread::require_exact_integers(text)
+}
+
+/// Returns an error if `text` is invalid JSON because of a comment.
+pub fn comment_error(text: &str) -> Option<Error> {
+    let error = serde_json::from_str::<UniqueKeys>(text).err()?;
+    let line = text.lines().nth(error.line().checked_sub(1)?)?;
+    let (before, rest) = line.split_at_checked(error.column().checked_sub(1)?)?;
+    // `\#` is an invalid escape in a string.
+    let is_comment = ["//", "/*", "#"].iter().any(|mark| rest.starts_with(mark)) && !before.ends_with('\\');
+    // Other text may be a password that starts with `#`.
+    let is_meant_as_json = text.trim_start().starts_with(['{', '[']) || text.trim_end().ends_with(['}', ']']);
+    let message = format!("invalid JSON: there is a comment at line {}, and JSON allows none: remove it", error.line());
+    (is_comment && is_meant_as_json).then(|| Error::usage(message))
 }
 
 /// The error quotes no value, because `UniqueKeys` and `SecretValue` accept any JSON.
@@ -82,9 +121,11 @@ fn variable(line: Line) -> Result<Variable, Problem> {
 }
 
 fn variables(text: &str, parsed: Result<Vec<Variable>, Problem>) -> Result<Input> {
+    let parsed = parsed.map_err(Error::usage)?;
+    foreign::reject_variables(text, parsed.iter().map(|(name, _, line)| (name.as_str(), *line)))?;
     let mut variables = Variables::new();
     let base64_endings: BTreeSet<_> = misread::base64_endings(text).collect();
-    for (name, value, line) in parsed.map_err(Error::usage)? {
+    for (name, value, line) in parsed {
         if base64_endings.contains(&line) {
             let reason = "this looks like the end of a wrapped base64 value; put that value in quotes, or, if this is \
                           a variable, its own value";

@@ -23,8 +23,6 @@ pub struct Encoder<'a> {
     prefix: &'a str,
     allowed: &'a [String],
     names: Names,
-    /// Whether a name whose case matters causes a warning. Only the first one does.
-    checks_case: bool,
     has_started: bool,
 }
 
@@ -32,8 +30,7 @@ impl<'a> Encoder<'a> {
     /// `allowed` lists the reserved variables that may be set.
     pub fn new(format: Format, is_folder: bool, naming: &'a Options, allowed: &'a [String]) -> Self {
         let names = Names::new(naming.keep_case, "");
-        let checks_case = !naming.keep_case;
-        Self { format, is_folder, prefix: naming.prefix(), allowed, names, checks_case, has_started: false }
+        Self { format, is_folder, prefix: naming.prefix(), allowed, names, has_started: false }
     }
 
     /// Returns what must be printed before the secret is written anywhere.
@@ -85,7 +82,6 @@ impl<'a> Encoder<'a> {
     }
 
     fn variables(&mut self, out: &mut String, path: &str, uri: &str, data: &Value) -> Result<()> {
-        self.warn_if_case_matters(path, data);
         for (key, value) in variable_members(data) {
             let origin = format!("{uri}#{}", printable(key));
             let name = self.names.assign(&format!("{}{}", self.prefix, qualified(path, key)), &origin)?;
@@ -122,17 +118,22 @@ impl<'a> Encoder<'a> {
         }
         Ok(())
     }
+}
 
-    fn warn_if_case_matters(&mut self, path: &str, data: &Value) {
-        let keys = variable_members(data).map(|(key, _)| format!("{}{}", self.prefix, qualified(path, key)));
-        if self.checks_case
-            && let Some(name) = variables::case_sensitive_name(keys)
-        {
-            let upper = name.to_ascii_uppercase();
-            log::warn!("the export turns {name} into {upper}, but its case matters: add --keep-case");
-            self.checks_case = false;
-        }
-    }
+/// Returns `true` if `text` has the secret exactly as a JSON or YAML export writes it. `path` is its path in a folder.
+pub fn is_exported_in(text: &str, path: Option<&str>, data: &Value) -> bool {
+    [Format::Json, Format::Yaml].into_iter().any(|format| {
+        let naming = Options::default();
+        let encoded = Encoder::new(format, path.is_some(), &naming, &[]).secret(path.unwrap_or_default(), "", data);
+        encoded.is_ok_and(|encoded| {
+            // A folder's first secret also opens the document.
+            let mut expected = encoded.lines().skip_while(|line| *line == "{").peekable();
+            let first = expected.peek().copied();
+            let mut lines = text.lines().skip_while(|line| Some(*line) != first);
+            // In JSON, a comma follows unless the secret is the last.
+            expected.all(|expected| lines.next().is_some_and(|line| line.starts_with(expected)))
+        })
+    })
 }
 
 /// Returns the text that a variable's name is derived from: the path below the folder, if any, and the key.

@@ -1,13 +1,11 @@
 //! Finds input that parses, but would store something other than what its author meant.
 
 use baokit::SecretValue;
-use baokit::doctor::dotenv::{Assignment, Line};
 use serde_json::Value;
 
 use super::members;
 use crate::difference;
 use crate::error::{Error, Result};
-use crate::variables::unexpanded_name;
 
 /// Encoders wrap base64 after 60, 64 or 76 characters.
 const MIN_WRAPPED: usize = 60;
@@ -31,21 +29,6 @@ fn is_base64_ending(previous: &str, line: &str) -> bool {
     let is_padding = value == "=" || (value.is_empty() && looks_encoded);
     let is_hex_key = start.chars().all(|c| c.is_ascii_hexdigit());
     is_padding && is_base64(name) && is_base64(start) && start.len() >= MIN_WRAPPED && !is_hex_key
-}
-
-/// Warns of each value with a `${NAME}` that the same env file defines. An import expands nothing.
-pub fn warn_of_unexpanded_names<'a>(lines: impl Iterator<Item = &'a Line>) {
-    let assignments: Vec<_> =
-        lines.filter_map(|line| if let Line::Assignment(it) = line { Some(it) } else { None }).collect();
-    let defined = assignments.iter().map(|assignment| assignment.name.as_str()).collect();
-    for assignment @ Assignment { name, line, .. } in assignments {
-        if let Some(used) = unexpanded_name(assignment, &defined) {
-            log::warn!(
-                "line {line}: {name} keeps ${{{used}}} as it is: write its value there, or use single quotes to store \
-                 this text"
-            );
-        }
-    }
 }
 
 /// Checks that a folder's document maps paths to secrets. Other tools, such as medusa and vkv, nest their folders.

@@ -112,6 +112,7 @@ fn failed_or_missing_editor_saves_nothing() {
 fn error_reopens_the_editor_with_the_users_text() {
     for (mistake, message) in [
         (&br#"{"a": "marker-value",}"#[..], "trailing comma at line 3"),
+        (br#"{"a": "marker-value" /* note */}"#, "a comment at line 3"),
         (br#"{"a": "marker-value", "a": 2}"#, "the same key twice"),
         (br#"{"a": "marker-value", "b": 9007199254740993}"#, "2^53"),
         (br#"["marker-value"]"#, "must be an object"),

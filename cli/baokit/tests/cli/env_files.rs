@@ -67,12 +67,6 @@ fn expanded_text_is_not_searched_for_placeholders() {
 }
 
 #[test]
-fn without_expand_only_the_files_own_names_cause_a_warning() {
-    assert_eq!(run("A=1\nB=${A}", &["printenv", "B"]).warning("line 2: B keeps ${A} as it is: add --expand"), "${A}\n");
-    assert_eq!(run("A=1\nB='${A}'\nC=${STAGE}", &["printenv", "B", "C"]).quiet(), "${A}\n${STAGE}\n");
-}
-
-#[test]
 fn impossible_expansion_is_an_error() {
     let placeholder = "write {{ openbao+kv2://secret/prod/db#password }} instead";
     let doubling = format!("A={}\n{}", "x".repeat(1024), "A=${A}${A}\n".repeat(40));

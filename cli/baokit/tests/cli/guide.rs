@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::support::{BINARY, Fixture, Launch};
 
@@ -30,6 +30,23 @@ fn documented_commands_print_documented_output() {
         let expected = line.split_once("# prints ").map_or("", |(_, expected)| expected);
         assert!(output.contains(expected), "{line}\n{output}");
     }
+}
+
+#[test]
+fn command_for_a_kubernetes_secret_decodes_text_and_refuses_binary_data() {
+    let (fixture, root) = (Fixture::new(), Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."));
+    let path = format!("{}:/usr/bin:/bin", Path::new(BINARY).parent().unwrap().display());
+    let text = fs::read_to_string(root.join("docs/guide/command.md")).unwrap();
+    let line = text.lines().find(|line| line.contains("@base64d")).unwrap();
+    let script = line.replace("examples/cli/kubernetes-secret.json", "-");
+    let import = |manifest: Value| {
+        fixture.program("/bin/sh").args(["-c", &script]).env("PATH", &path).feed(manifest.to_string())
+    };
+    import(json!({"data": {"store": "/u3+7Q=="}})).failure(2, "binary");
+    assert_eq!(fixture.get("mail"), Value::Null);
+    import(json!({"data": {"key": "w6kKMgo=", "empty": ""}})).success();
+    import(json!({"stringData": {"user": "app"}})).success();
+    assert_eq!(fixture.get("mail"), json!({"key": "é\n2\n", "empty": "", "user": "app"}));
 }
 
 /// Runs the block that is marked as not run, with a token for the browser and a script for the editor.

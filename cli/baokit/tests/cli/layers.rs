@@ -81,6 +81,35 @@ fn keep_case_keeps_keys_and_the_prefix() {
 }
 
 #[test]
+fn name_whose_case_matters_keeps_it() {
+    let fixture = fixture();
+    fixture.put("tf", json!({"TF_VAR_region": "a", "PKR_VAR_zone": "b", "ORG_GRADLE_PROJECT_key": "c", "user": "d"}));
+    let names = ["TF_VAR_region", "PKR_VAR_zone", "ORG_GRADLE_PROJECT_key", "USER"];
+    assert_eq!(fixture.command(&["run", "--from=secret/tf", "printenv"]).args(names).finish().quiet(), "a\nb\nc\nd\n");
+    assert_eq!(fixture.run(&["run", "--from=TF_VAR_=secret/tf", "printenv", "TF_VAR_user"]).quiet(), "d\n");
+    for format in ["--format=dotenv", "--format=shell", "--format=docker"] {
+        let exported = fixture.run(&["export", "secret/tf", format]).quiet();
+        assert!(names.iter().all(|name| exported.contains(&format!("{name}="))), "{exported}");
+    }
+}
+
+#[test]
+fn import_finds_a_key_whose_case_matters_also_in_upper_case() {
+    let fixture = fixture();
+    fixture.put("tf/db", json!({"user": "old"}));
+    let naming = ["secret/tf/", "--format=dotenv", "--prefix=TF_VAR_app_"];
+    assert_eq!(fixture.command(&["export"]).args(naming).finish().quiet(), "TF_VAR_app_db_user=old\n");
+    for name in ["TF_VAR_app_db_user", "TF_VAR_APP_DB_USER"] {
+        fixture.command(&["import"]).args(naming).feed(format!("{name}={name}")).success();
+        assert_eq!(fixture.get("tf/db"), json!({"user": name}));
+    }
+
+    fixture.put("tf", json!({"TF_VAR_a": "old", "TF_VAR_b": "old", "TF_VAR_B": "old"}));
+    fixture.command(&["import", "secret/tf", "--format=dotenv"]).feed("TF_VAR_A=new\nTF_VAR_B=new").success();
+    assert_eq!(fixture.get("tf"), json!({"TF_VAR_a": "new", "TF_VAR_b": "old", "TF_VAR_B": "new"}));
+}
+
+#[test]
 fn short_path_may_contain_an_equals_sign() {
     let fixture = fixture();
     fixture.put("env=secret/prod", json!({"mode": "own"}));

@@ -114,16 +114,6 @@ fn move_keeps_the_source_if_the_destination_drops_versions() {
 }
 
 #[test]
-fn dotenv_import_warns_of_a_variable_that_it_does_not_expand() {
-    let fixture = Fixture::new();
-    let import = |text| fixture.command(&["import", "secret/app", "--format=dotenv"]).feed(text).failure(0, "wrote");
-    let stderr = import("APP_NAME=marker\nNAME=\"marker ${APP_NAME}\"\n");
-    assert!(stderr.contains("line 2: NAME keeps ${APP_NAME}") && !stderr.contains("marker"), "{stderr}");
-    assert_eq!(fixture.get("app")["NAME"], "marker ${APP_NAME}");
-    assert!(!import("APP_NAME=a\nNAME='${APP_NAME}'\nPASSWORD=\"a${UNDEFINED}\"\n").contains("warning"));
-}
-
-#[test]
 fn export_of_variables_omits_a_null() {
     let fixture = Fixture::new();
     fixture.put("app", json!({"password": null, "user": "marker"}));
@@ -132,21 +122,6 @@ fn export_of_variables_omits_a_null() {
         assert!(exported.lines().count() == 1 && exported.contains("USER="), "{exported}");
     }
     assert!(fixture.run(&["export", "secret/app", "--format=json"]).quiet().contains("null"));
-}
-
-#[test]
-fn export_of_variables_warns_of_a_name_whose_case_matters() {
-    let fixture = Fixture::new();
-    fixture.put("tf", json!({"TF_VAR_db_password": "marker", "TF_VAR_db_user": "marker"}));
-    fixture.put("app", json!({"password": "marker"}));
-    for format in ["--format=dotenv", "--format=shell", "--format=docker"] {
-        let outcome = fixture.run(&["export", "secret/tf", format]);
-        assert!(outcome.stderr.lines().count() == 1 && !outcome.stderr.contains("marker"), "{outcome:?}");
-        assert!(outcome.warning("add --keep-case").contains("TF_VAR_DB_PASSWORD="));
-        assert!(fixture.run(&["export", "secret/tf", format, "--keep-case"]).quiet().contains("TF_VAR_db_password="));
-    }
-    fixture.run(&["export", "secret/app", "--format=dotenv", "--prefix=TF_VAR_"]).warning("TF_VAR_password");
-    fixture.run(&["export", "secret/", "--format=yaml"]).quiet();
 }
 
 #[test]

@@ -12,6 +12,7 @@ mod doctor;
 mod dry_runs;
 mod edit;
 mod env_files;
+mod expansion;
 mod files;
 mod folder_moves;
 mod folder_warnings;
@@ -28,6 +29,7 @@ mod losses;
 mod many_secrets;
 mod masks;
 mod messages;
+mod misreads;
 #[cfg(target_os = "linux")]
 mod notify;
 mod oidc;

@@ -88,21 +88,6 @@ fn from_rejects_a_stored_reference() {
 }
 
 #[test]
-fn from_warns_if_upper_case_hides_a_variable_from_its_tool() {
-    let fixture = fixture();
-    fixture.put("tf", json!({"TF_VAR_db_password": "one", "TF_VAR_db_user": "two"}));
-    let outcome = fixture.run(&["run", "--from=secret/tf", "printenv", "TF_VAR_DB_PASSWORD"]);
-    assert_eq!(outcome.stderr.matches("--keep-case").count(), 1, "{outcome:?}");
-    assert_eq!(outcome.warning("TF_VAR_db_password"), "one\n");
-    fixture.run(&["run", "--from=TF_VAR_=secret/db", "true"]).warning("--keep-case");
-
-    fixture.run(&["run", "--keep-case", "--from=secret/tf", "true"]).quiet();
-    fixture.run(&["run", "--from=DB_=secret/db", "true"]).quiet();
-    fixture.put("tf", json!({"TF_VAR_REGION": "one"}));
-    fixture.run(&["run", "--from=secret/tf", "true"]).quiet();
-}
-
-#[test]
 fn path_in_another_mount_warns_once_and_stays_text() {
     let fixture = fixture();
     let arguments = ["run", "--env-file=app.env", "printenv", "DB_PASSWORD"];
