@@ -1,16 +1,20 @@
 """The `slow-links` suites: each language's transport on a real OpenBao, behind a link that `shaping` makes slow.
 
 They use the runners of tests/parity with default settings, unless a case has a timeout. All cases mostly wait, so they
-overlap and use real times.
+overlap and use real times. `slow-links` also runs the command on a narrow link, and counts round trips and connections.
 """
 
 import json
+import select
 import shutil
+import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import urlsplit
@@ -22,15 +26,35 @@ import part_wasm
 import servers
 import shaping
 import swift
-from children import run
+from children import ROOT, CannotRun, environment, run
 from part_parity import FOLDER, Command, Json
 from report import Part
-from shaping import Shape
+from shaping import Meter, Shape, Traffic
 
+SCRIPTS = ROOT / "tests" / "slow"
 RUN_LIMIT = 180
 # The time between two starts, so that a runner's own work doesn't add to the delays of the others.
 STAGGER = 0.3
 POLICY = 'path "secret/*" { capabilities = ["create", "read", "update"] }'
+
+NARROW_LINK = Shape(setup=0.1, latency=0.05, shared_bits_per_second=1_000_000)
+LARGE_VALUES = {f"large-{number}": f"{number:02}" * 40_000 for number in range(50)}
+# Folders, by title. The command reads the secrets in the order of their names.
+EXPORTS = {
+    "an export of 50 values of 80 KB at 1 Mbit/s": LARGE_VALUES,
+    "an export of a small value and 50 of 80 KB at 1 Mbit/s": {"first": "small", **LARGE_VALUES},
+}
+
+# With a handshake, the first response takes 0.6 s, which is slow enough to cause a liveness query.
+ROUND_TRIP = 0.2
+DISTANT_LINK = Shape(setup=ROUND_TRIP, latency=ROUND_TRIP / 2)
+SMALL_VALUES = {f"small-{number}": f"value-{number}" for number in range(30)}
+# A client that is descheduled while it sends its requests splits a trip in two, so the best attempt counts.
+ATTEMPTS = 4
+# A call that takes this many seconds longer than its trips has met a busy machine, which can split a trip in every attempt.
+BUSY_DELAY = 0.15
+# Seconds between two calls, in which handshakes and liveness queries finish, and the token's lookup becomes due.
+PAUSE = 1
 
 
 class Case(NamedTuple):
@@ -62,46 +86,108 @@ class Runner(NamedTuple):
     """The variable that makes it trust the server's CA. Without one, it uses plain HTTP."""
 
 
+class Goal(NamedTuple):
+    """The most that a call may take. A new connection counts as two trips."""
+
+    trips: int
+    connections: int
+
+
+# A liveness query may open a connection beside each request that waits for a handshake.
+READ_MANY = {"a new client": Goal(trips=6, connections=32), "a connected client": Goal(trips=1, connections=0)}
+
+
 def slow_links(part: Part) -> None:
     """reads, writes and logins on a real server behind slow links, in Rust, Python and JavaScript"""
     npm = part_wasm.package(part)
-    packages = part_flow.with_hvac_and_fastapi()["PYTHONPATH"]
-    with tempfile.TemporaryDirectory() as project:
+    python = ["env", f"PYTHONPATH={part_flow.with_hvac_and_fastapi()['PYTHONPATH']}", sys.executable]
+    programs = built.programs("parity-runner", "baokit")
+    with tempfile.TemporaryDirectory() as project, _server(has_tls=True) as server:
         shutil.copytree(npm, Path(project, "node_modules", "baokit"))
         node = ["node", shutil.copy(FOLDER / "runner.mjs", project)]
-        python = ["env", f"PYTHONPATH={packages}", sys.executable, str(FOLDER / "runner.py"), "blocking"]
         runners = {
-            "rust": Runner([built.program("parity-runner")], "OPENBAO_CACERT"),
-            "python": Runner(python, "OPENBAO_CACERT"),
+            "rust": Runner([programs / "parity-runner"], "OPENBAO_CACERT"),
+            "python": Runner([*python, str(FOLDER / "runner.py"), "blocking"], "OPENBAO_CACERT"),
             "fetch": Runner(node, "NODE_EXTRA_CA_CERTS"),
             "node-http": Runner(node, "OPENBAO_CACERT"),
         }
-        _run_all(part, runners, STAGGER)
+        node_reader = ["node", shutil.copy(SCRIPTS / "read-many.mjs", project)]
+        readers = {
+            "python": Runner([*python, str(SCRIPTS / "read_many.py")], "OPENBAO_CACERT"),
+            "fetch": Runner(node_reader, "NODE_EXTRA_CA_CERTS"),
+            "node-http": Runner(node_reader, "OPENBAO_CACERT"),
+        }
+        command = Runner([programs / "baokit"], "OPENBAO_CACERT")
+        exports = {
+            f"the command, {title}": partial(server.export, command, f"export-{number}", values)
+            for number, (title, values) in enumerate(EXPORTS.items())
+        }
+        _run_all(part, exports | _cases(server, runners), STAGGER)
+
+        # These run alone, because other work would add trips.
+        uris = server.store("distant", SMALL_VALUES)
+        for name, reader in readers.items():
+            _check_trips(part, f"{name}, read_many of 30", READ_MANY, partial(server.read_many, reader, uris))
 
 
 def slow_links_mobile(part: Part) -> None:
     """like slow-links, in Kotlin over OkHttp and in Swift"""
     kotlin = [*jvm.application(part, FOLDER / "kotlin", "parity"), "RunnerKt"]
     swift_runner = swift.command(swift.build(FOLDER / "swift") / "parity-runner")
-    _run_all(part, {"okhttp": Runner(kotlin), "urlsession": Runner(swift_runner)}, 5 * STAGGER)
+    with _server(has_tls=False) as server:
+        _run_all(part, _cases(server, {"okhttp": Runner(kotlin), "urlsession": Runner(swift_runner)}), 5 * STAGGER)
 
 
-def _run_all(part: Part, runners: dict[str, Runner], stagger: float) -> None:
-    has_tls = all(runner.ca_variable for runner in runners.values())
+def _cases(server: _Server, runners: dict[str, Runner]) -> dict[str, Callable[[], str]]:
     cases = [(f"{name}, {title}", runner, case) for name, runner in runners.items() for title, case in CASES.items()]
-    with ExitStack() as stack:
-        folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
-        ca = folder / "vault-ca.pem" if has_tls else None
-        url = stack.enter_context(servers.real_tls_server(folder) if has_tls else servers.real_server())
-        server = _Server(url, ca, folder)
-        pool = stack.enter_context(ThreadPoolExecutor(len(cases)))
+    return {
+        title: partial(server.run, runner, case, f"case-{number}")
+        for number, (title, runner, case) in enumerate(cases)
+        if server.ca or not case.needs_tls
+    }
+
+
+def _run_all(part: Part, tests: dict[str, Callable[[], str]], stagger: float) -> None:
+    """Runs the tests concurrently. Each returns what went wrong, if anything."""
+    with ThreadPoolExecutor(len(tests)) as pool:
         results = {}
-        for number, (title, runner, case) in enumerate(cases):
-            if has_tls or not case.needs_tls:
-                results[title] = pool.submit(server.run, runner, case, f"case-{number}")
-                time.sleep(stagger)
+        for title, test in tests.items():
+            results[title] = pool.submit(test)
+            time.sleep(stagger)
         for title, result in results.items():
             part.verdict(title, result.result())
+
+
+def _check_trips(part: Part, title: str, goals: dict[str, Goal], measure: Callable[[], list[Traffic]]) -> None:
+    """Checks that each call of `measure` meets its goal in some attempt.
+
+    If the machine was busy in any attempt, only the calls' results count. Core's tests have the exact trips, on a
+    virtual clock.
+    """
+    missed = dict(goals)
+    was_busy = False
+    for _ in range(ATTEMPTS):
+        for (call, goal), traffic in zip(goals.items(), measure(), strict=True):
+            was_busy |= traffic.seconds >= traffic.trips * ROUND_TRIP + BUSY_DELAY
+            print(f"{title}, {call}: {traffic.trips} trips, {traffic.connections} new connections, {traffic.seconds:.2f} s")
+            if 0 < traffic.trips <= goal.trips and traffic.connections <= goal.connections:
+                missed.pop(call, None)
+        if not missed:
+            break
+    for call, goal in goals.items():
+        if call in missed and was_busy:
+            print(f"{title}, {call}: not compared, because the machine is busy")
+            part.skipped += 1
+        else:
+            part.verdict(f"{title}, {call}", call in missed and f"each of {ATTEMPTS} attempts exceeded {goal}")
+
+
+@contextmanager
+def _server(*, has_tls: bool) -> Iterator[_Server]:
+    with tempfile.TemporaryDirectory() as name:
+        folder = Path(name)
+        with servers.real_tls_server(folder) if has_tls else servers.real_server() as url:
+            yield _Server(url, folder / "vault-ca.pem" if has_tls else None, folder)
 
 
 class _Server:
@@ -123,17 +209,28 @@ class _Server:
         issued = json.loads(self.request("auth/approle/role/slow/secret-id", {"num_uses": case.secret_id_uses}))["data"]
         return {"OPENBAO_ROLE_ID": "slow", "OPENBAO_SECRET_ID": issued["secret_id"], **timeout}
 
+    def store(self, folder: str, values: dict[str, str]) -> dict[str, str]:
+        """Writes each value to a secret in `folder`. Returns the values by URI."""
+        for name, value in values.items():
+            self.request(f"secret/data/{folder}/{name}", {"data": {"a": value}})
+        return {f"openbao+kv2://secret/{folder}/{name}#a": value for name, value in values.items()}
+
+    @contextmanager
+    def link(self, runner: Runner, case: Case, meter: Meter | None = None) -> Iterator[dict[str, str]]:
+        """Yields the variables with which `runner` reaches the server through the case's link."""
+        settings = self.settings(case)
+        trust = {runner.ca_variable: str(self.ca)} if self.ca else {}
+        address = urlsplit(self.url)
+        with shaping.proxy(address.port or 0, case.shape, meter) as port:
+            yield {"OPENBAO_URL": f"{address.scheme}://127.0.0.1:{port}", "TENANT_ALLOWED_MOUNTS": "secret", **settings, **trust}
+
     def run(self, runner: Runner, case: Case, name: str) -> str:
         """Runs a case on the secret `name`. Returns what went wrong, if anything."""
         uri, value = f"openbao+kv2://secret/{name}", {"a": "x" * case.size}
         self.request(f"secret/data/{name}", {"data": {"a": "old"} if case.writes else value})
         steps = self.folder / f"{name}.json"
         steps.write_text(json.dumps([{"op": "write", "args": [uri, value]} if case.writes else {"op": "read", "args": [uri]}]))
-        settings = self.settings(case)
-        trust = {runner.ca_variable: str(self.ca)} if self.ca else {}
-        address = urlsplit(self.url)
-        with shaping.proxy(address.port or 0, case.shape) as port:
-            env = {"OPENBAO_URL": f"{address.scheme}://127.0.0.1:{port}", "TENANT_ALLOWED_MOUNTS": "secret", **settings, **trust}
+        with self.link(runner, case) as env:
             status, output = run([*runner.command, "direct", steps], timeout=RUN_LIMIT, env=env, quiet=True)
         results = [json.loads(line) for line in output.splitlines() if line.startswith("{")]
         field, expected = ("new_version", 2) if case.writes else ("value", value)
@@ -142,3 +239,40 @@ class _Server:
         stored = json.loads(self.request(f"secret/data/{name}"))["data"]
         is_stored_once = (stored["data"], stored["metadata"]["version"]) == (value, 2 if case.writes else 1)
         return "" if is_stored_once else f"the secret has version {stored['metadata']['version']}, or another value"
+
+    def export(self, command: Runner, folder: str, values: dict[str, str]) -> str:
+        """Exports `values` over the narrow link. Returns what went wrong, if anything."""
+        self.store(folder, values)
+        with self.link(command, Case(NARROW_LINK)) as env:
+            status, output = run([*command.command, "export", f"secret/{folder}/"], timeout=RUN_LIMIT, env=env, quiet=True)
+        missing = [name for name, value in values.items() if f'"{value}"' not in output]
+        return f"exit status {status}, {len(missing)} values missing\n{output[-1000:]}" if status != 0 or missing else ""
+
+    def read_many(self, reader: Runner, values: dict[str, str]) -> list[Traffic]:
+        """Reads the URIs three times in a new process, over the distant link. Returns the first and the last traffic."""
+        meter = Meter()
+        command = [*reader.command, *values]
+        with (
+            self.link(reader, Case(DISTANT_LINK), meter) as env,
+            subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=environment(env)) as child,
+        ):
+
+            def read() -> Traffic:
+                assert child.stdout
+                meter.take()
+                print(file=child.stdin, flush=True)
+                line = child.stdout.readline() if select.select([child.stdout], [], [], RUN_LIMIT)[0] else ""
+                if line.split() != list(values.values()):
+                    raise CannotRun(f"read_many didn't return the values: {line[:1000]}")
+                return meter.take()
+
+            try:
+                first = read()
+                # The second call has one-time costs. It looks up the token, and opens one more connection, because the
+                # first call sent one read ahead of the others.
+                time.sleep(PAUSE)
+                read()
+                time.sleep(PAUSE)
+                return [first, read()]
+            finally:
+                child.kill()

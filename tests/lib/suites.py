@@ -153,7 +153,7 @@ MORE = {
     "tenants": Suite(
         part_tenants.tenants, "javascript", "OpenBao Node jq", PYTHON + JS + "tests/tenants docs/guide/audit.md", LAST
     ),
-    "slow-links": Suite(part_slow.slow_links, "javascript", "OpenBao Node", PYTHON + JS + "tests/parity", LAST),
+    "slow-links": Suite(part_slow.slow_links, "javascript", "OpenBao Node", PYTHON + JS + "tests/parity tests/slow", LAST),
     "edge": Suite(part_edge.edge, "javascript", "OpenBao Node", EDGE, LAST),
     "released": Suite(part_released.released, "all-languages", "OpenBao Maven Node", EVERY_LANGUAGE + "*.md examples", FILLER),
     "spring": Suite(part_spring.spring, "jvm", "OpenBao PostgreSQL Maven", SPRING, FILLER),
