@@ -6,6 +6,7 @@ import re
 import subprocess
 import time
 from dataclasses import replace
+from functools import partial
 from statistics import median
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -35,8 +36,8 @@ def _baokit(server: Server) -> Command:
     return programs.python(server, "baokit_command", "export", f"secret/{FOLDER}")
 
 
-def _hvac(server: Server) -> Command:
-    return programs.python(server, "tree_hvac", FOLDER)
+def _hvac(server: Server, threads: int) -> Command:
+    return programs.python(server, "tree_hvac", FOLDER, str(threads))
 
 
 def _bao(server: Server) -> Command:
@@ -46,7 +47,8 @@ def _bao(server: Server) -> Command:
 
 CLIENTS = {
     "`baokit export`": Client(_baokit, rounds=6),
-    "hvac with 8 threads": Client(_hvac, rounds=6),
+    "hvac with 8 threads": Client(partial(_hvac, threads=8), rounds=6),
+    "hvac with 50 threads": Client(partial(_hvac, threads=50), rounds=6),
     # It takes minutes, nearly all of which is waiting, so it hardly varies.
     "a loop of `bao kv list` and `bao kv get`": Client(_bao, rounds=1),
 }

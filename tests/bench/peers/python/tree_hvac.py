@@ -1,12 +1,21 @@
-"""Prints all secrets below the folder that the argument names. Eight threads list each level, and then read."""
+"""Prints all secrets below a folder. Threads list each level, and then read.
+
+Usage: tree_hvac.py FOLDER THREADS
+"""
 
 import json
 import sys
 from concurrent.futures import ThreadPoolExecutor
 
 import hvac
+from requests.adapters import HTTPAdapter
 
-kv = hvac.Client().secrets.kv.v2
+THREADS = int(sys.argv[2])
+
+client = hvac.Client()
+# The default pool keeps 10 connections, so further threads would repeat their handshakes.
+client.session.mount("https://", HTTPAdapter(pool_maxsize=THREADS))
+kv = client.secrets.kv.v2
 
 
 def children(folder: str) -> list[str]:
@@ -19,7 +28,7 @@ def read(path: str) -> object:
 
 folders = [sys.argv[1]]
 secrets: list[str] = []
-with ThreadPoolExecutor(8) as threads:
+with ThreadPoolExecutor(THREADS) as threads:
     while folders:
         paths = [path for listed in threads.map(children, folders) for path in listed]
         folders = [path for path in paths if path.endswith("/")]
