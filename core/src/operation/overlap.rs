@@ -4,7 +4,7 @@
 //! |---|---|
 //! | the server hasn't executed a request | 1 |
 //! | normal | `min(max_concurrent, 50, max(pool_size, 8))` |
-//! | after a rate limit or a slow response | a third of that |
+//! | after a rate limit, a 503, a lost connection or a slow response | a third of that |
 //! | the server is near | at most what the call's [`Limits`] say |
 
 use std::future::poll_fn;

@@ -374,7 +374,10 @@ impl Routing {
                     return ReviewAction::Discover;
                 }
             }
-            LeaderAccess::Forwarded if may_repeat && !ignores_index => return ReviewAction::Repeat,
+            LeaderAccess::Forwarded if may_repeat && !ignores_index => {
+                session.pace.await_leader();
+                return ReviewAction::Repeat;
+            }
             LeaderAccess::Forwarded if is_read => session.leader.record_bypass(),
             LeaderAccess::WrappedOnly if is_read && session.leader.standbys() == StandbyMode::Serve => {
                 session.leader.record_bypass()

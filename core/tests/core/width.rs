@@ -4,11 +4,12 @@
 
 use std::time::Duration;
 
-use baokit_core::http::Method;
+use baokit_core::http::{FailureKind, Method};
 use baokit_core::{Client, Code};
 
 use crate::scenario::{
-    Reply, SECOND, World, errors, leader_status, logged_in, nothing, permission_denied, retry_after, secret,
+    Reply, SECOND, World, at_index, errors, leader_status, logged_in, nothing, permission_denied, raw, retry_after,
+    secret,
 };
 
 const NEAR: Duration = Duration::from_millis(24);
@@ -44,6 +45,12 @@ fn distant_server_gets_one_read_and_then_all_others() {
     let (world, client) = with_latency(3 * DISTANT, DISTANT).and_client(1);
     assert_eq!(read_many(&world, &client, 30), [1, 29]);
     assert_eq!(read_many(&world, &client, 30), [30]);
+}
+
+#[test]
+fn first_read_is_repeated_at_the_leader_before_the_others_are_sent() {
+    let (world, client) = World::slow(|_| (3 * DISTANT, at_index(secret(1), "cluster", 1))).and_client(1);
+    assert_eq!(read_many(&world, &client, 30), [1, 1, 29]);
 }
 
 #[test]
@@ -108,8 +115,13 @@ fn rate_limit_before_the_first_response_keeps_one_read_at_a_time() {
 }
 
 #[test]
-fn rate_limit_or_slow_response_narrows_calls_for_thirty_seconds() {
-    let strains: [fn() -> (Duration, Reply); 2] = [|| (DISTANT, errors(429, "rate limit")), || (SECOND, secret(1))];
+fn overload_narrows_calls_for_thirty_seconds() {
+    let strains: [fn() -> (Duration, Reply); 4] = [
+        || (DISTANT, errors(429, "rate limit")),
+        || (DISTANT, raw(503, "text/html", Vec::new())),
+        || (DISTANT, Reply::Fail(FailureKind::AfterSend)),
+        || (SECOND, secret(1)),
+    ];
     for strain in strains {
         let world = World::slow(move |seen| if seen.at.is_zero() { strain() } else { (DISTANT, secret(1)) });
         let (world, client) = world.with_status(leader_status).and_client(1);
