@@ -11,6 +11,7 @@ use crate::error::{Code, Error, Result};
 /// [`Code::InvalidUri`] for a broken reference, for a placeholder, and for a variable that would get a whole secret.
 #[doc(hidden)]
 pub fn classify_setting(value: &str, is_variable: bool) -> Result<Kind<'_>> {
+    reject_white_space(value)?;
     match classify(value) {
         Kind::Reference(_) | Kind::Placeholder if is_variable && !is_evident(value) => Ok(Kind::Text),
         Kind::Reference(reference) if is_variable && !reference.uri.contains('#') && reference.issuer().is_none() => {
@@ -45,6 +46,7 @@ pub fn classify_setting(value: &str, is_variable: bool) -> Result<Kind<'_>> {
 /// use the URI as its key.
 #[doc(hidden)]
 pub fn reject_encoded(text: &str) -> Result<()> {
+    reject_white_space(text)?;
     if is_evident(text) {
         let error = Error::new(Code::InvalidUri).because("the value has a reference that was converted to bytes");
         return Err(
@@ -61,8 +63,7 @@ pub fn reject_encoded(text: &str) -> Result<()> {
 pub fn is_evident(value: &str) -> bool {
     match classify(value) {
         Kind::Reference(reference) => {
-            // Docker's env files keep a comment after the value.
-            let uri = reference.uri.split_once(" #").map_or(reference.uri, |(uri, _)| uri).trim_start();
+            let uri = without_comment(reference.uri);
             let lacks_only_colon = uri.contains("//") && uri.contains('#');
             is_one_word(uri) && (split_scheme(uri).is_some() || lacks_only_colon)
         }
@@ -70,6 +71,27 @@ pub fn is_evident(value: &str) -> bool {
         Kind::Mistake(_) => find_broken(value).is_some(),
         Kind::Text => false,
     }
+}
+
+/// Checks a value that the application's owner has written.
+///
+/// # Errors
+/// [`Code::InvalidUri`] if it is a reference with a key, and has white space in that key or in its path. If it counted as
+/// text, the application would use the URI as its secret.
+#[doc(hidden)]
+pub fn reject_white_space(value: &str) -> Result<()> {
+    let Kind::Reference(reference) = classify(value) else { return Ok(()) };
+    let uri = without_comment(reference.uri);
+    if uri.contains('#') && !is_one_word(uri) {
+        let error = Error::new(Code::InvalidUri).because("the reference contains white space");
+        return Err(error.with_advice("write %20 for a space, or if it is meant as text, list the key in literal"));
+    }
+    Ok(())
+}
+
+/// Removes a comment after a URI, which Docker's env files keep.
+fn without_comment(uri: &str) -> &str {
+    uri.split_once(" #").map_or(uri, |(uri, _)| uri).trim_start()
 }
 
 /// Returns the error for a variable whose reference lacks a key, without advice. Many loaders of env files take an

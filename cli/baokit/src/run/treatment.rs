@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 
-use baokit::reference::{Kind, classify, find_broken, is_evident, is_own_setting};
+use baokit::reference::{Kind, classify, find_broken, is_evident, is_own_setting, reject_white_space};
 
 use super::outputs::Output;
 use super::template::{self, Content, verbatim};
@@ -49,6 +49,10 @@ impl Treatment {
         let mut unnamed = Vec::new();
         let inherited = environment.iter().filter_map(|(name, value)| Some((name.to_str()?, value.to_str()?)));
         for (name, value) in inherited.filter(|(name, _)| !is_assigned(name) && !self.is_literal(name)) {
+            if self.renders_all {
+                let advice = "write %20 for a space, or if it is meant as text, add --literal NAME";
+                reject_white_space(value).map_err(|error| Error::from(error.with_advice(advice)).context(name))?;
+            }
             if self.rendered.contains(&identity(name)) || (self.renders_all && is_evident(value)) {
                 let content = Content::of_variable(value, name, &mut verbatim(value))?;
                 outputs.extend(content.as_literal().is_none().then(|| (name.to_owned(), content)));
