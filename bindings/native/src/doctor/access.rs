@@ -2,6 +2,7 @@
 
 mod lifetime;
 mod patch;
+mod rules;
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -19,9 +20,6 @@ const DAY: i64 = 24 * 60 * 60;
 /// The lifetime above which a token is reported as long-lived.
 const LONG_LIVED: i64 = 7 * DAY;
 
-/// The path prefixes that KVv2 serves under its mount.
-const KV2: [&str; 8] = ["data", "metadata", "delete", "undelete", "destroy", "subkeys", "detailed-metadata", "config"];
-
 const SNAPSHOT_PATH: &str = "sys/storage/raft/snapshot";
 
 /// How to revoke a root token without a lockout.
@@ -38,12 +36,7 @@ const REVOKE_ROOT: &str = "\
     for a new root token, the administrator and the key holders start with: bao operator generate-root -init";
 
 pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
-    let mut found = Vec::new();
-    for (name, text) in &facts.policies {
-        for rule in policy::parse(text).unwrap_or_default() {
-            found.extend(check_rule(name, &rule, facts));
-        }
-    }
+    let mut found = rules::findings(facts);
     found.extend(patch::findings(facts));
     found.extend(tokens(facts));
     found.extend(facts.roles.iter().flat_map(|role| check_role(role, facts)));
@@ -82,61 +75,6 @@ pub(super) fn unparsable(facts: &Facts) -> impl Iterator<Item = Unchecked> {
         what: format!("the policy {}", shell_quote(name)),
         reason: "it can't be parsed: write it as path \"…\" { capabilities = […] }".to_owned(),
     })
-}
-
-/// Checks one policy rule, and returns only its most severe finding.
-fn check_rule(name: &str, rule: &Rule, facts: &Facts) -> Option<Finding> {
-    let path = &rule.path;
-    if rule.capabilities.is_empty() || rule.has(&["deny"]) {
-        return None;
-    }
-    let about = |check: Check, what: &str, fix: &str| {
-        let fix = format!("{fix}\nthen: bao policy write {} FILE", shell_quote(name));
-        Some(check.found(format!("the policy {name} {what} {path:?}"), fix))
-    };
-    let least = "list only the paths that its applications need, such as secret/data/APP/* and secret/metadata/APP/*";
-    if rule.covers_all() {
-        return about(POLICY_ALLOWS_ALL, "allows", least);
-    }
-    if (rule.covers("sys/") || rule.covers("auth/")) && (rule.writes() || rule.has(&["sudo"])) {
-        return about(
-            POLICY_SYSTEM,
-            "can write to all of",
-            "list the individual paths under it, with only the required capabilities",
-        );
-    }
-    if rule.has(&["sudo"]) && rule.writes() {
-        let finding =
-            about(POLICY_SUDO, "has sudo on", "remove sudo, or grant it only to human operators, on individual paths");
-        return if rule.stem().is_some() { finding } else { finding.map(Finding::into_note) };
-    }
-    // With wildcards, a rule can apply to several mounts.
-    let matched: Vec<_> =
-        facts.mounts.iter().filter_map(|(mount, engine)| Some((mount, engine, rule.below(mount)?))).collect();
-    if matched.iter().any(|(mount, engine, _)| engine.is_kv2() && rule.covers(mount)) {
-        return about(POLICY_WHOLE_MOUNT, "allows", least);
-    }
-    if matched.iter().any(|(_, engine, below)| !engine.is_kv2() || KV2.iter().any(|part| below.reaches(part))) {
-        return None;
-    }
-    if let Some((mount, _, Rule { path: below, capabilities, .. })) = matched.first() {
-        let capabilities = capabilities.iter().map(|it| format!("{it:?}")).collect::<Vec<_>>().join(", ");
-        let fix = format!(
-            "path \"{mount}data/{below}\" {{ capabilities = [{capabilities}] }}\n\
-             path \"{mount}metadata/{below}\" {{ capabilities = [\"read\", \"list\"] }}"
-        );
-        return about(POLICY_GRANTS_NOTHING, "grants nothing on", &fix);
-    }
-    let first = path.split('/').next().unwrap_or_default();
-    let is_known = ["sys", "auth", "identity", "cubbyhole"].contains(&first) || first.contains(['+', '*', '{']);
-    if facts.mounts.is_empty() || is_known || !path.contains('/') {
-        return None;
-    }
-    about(
-        POLICY_NO_MOUNT,
-        "refers to a mount that doesn't exist:",
-        "correct the name; define a namespace's policies inside that namespace",
-    )
 }
 
 fn tokens(facts: &Facts) -> Vec<Finding> {

@@ -1,5 +1,7 @@
 //! Reads the rules of OpenBao policies, and matches their paths.
 
+use std::cmp::Reverse;
+
 use baokit_devserver::hcl::{self, Entry, Node, Value, with_key};
 
 /// Stands for a factor without `controlled_capabilities`, which controls all of them.
@@ -17,6 +19,15 @@ pub(super) struct Rule {
 /// Parses a policy into its rules, or returns `None` on a syntax error.
 pub(super) fn parse(text: &str) -> Option<Vec<Rule>> {
     with_key(&hcl::parse(text).ok()?, "path").map(rule).collect()
+}
+
+/// Returns the rule that OpenBao applies to `path`. Of several rules with the same path, a denial wins.
+pub(super) fn applicable<'a>(rules: &'a [Rule], path: &str) -> Option<&'a Rule> {
+    rules.iter().filter(|rule| rule.matches(path)).max_by_key(|rule| {
+        let first_wildcard = rule.path.find(['+', '*']).unwrap_or(usize::MAX);
+        let segment_wildcards = rule.path.matches('+').count();
+        (first_wildcard, rule.stem().is_none(), Reverse(segment_wildcards), rule.path.len(), &rule.path, rule.denies())
+    })
 }
 
 /// Converts a `path` block.
@@ -114,6 +125,12 @@ impl Rule {
         true
     }
 
+    /// Returns `true` if the rule matches `path` itself.
+    fn matches(&self, path: &str) -> bool {
+        let extra_segments = path.split('/').count().checked_sub(self.path.split('/').count());
+        self.reaches(path) && extra_segments.is_some_and(|count| count == 0 || self.stem().is_some())
+    }
+
     pub fn has(&self, capabilities: &[&str]) -> bool {
         self.capabilities.iter().any(|own| capabilities.contains(&own.as_str()))
     }
@@ -121,6 +138,10 @@ impl Rule {
     /// Returns `true` if the rule's control group requires an approval for `capability`.
     pub fn controls(&self, capability: &str) -> bool {
         self.controlled.iter().any(|it| it == capability || it == ALL_CAPABILITIES)
+    }
+
+    pub fn denies(&self) -> bool {
+        self.has(&["deny"])
     }
 
     /// Returns `true` if the rule grants any write capability.

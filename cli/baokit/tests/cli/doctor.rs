@@ -1,9 +1,12 @@
-//! Compares doctor's findings about `patch` with how a real server merges policies.
+//! Compares doctor's findings about policies with how a real server applies them.
 
+use std::collections::BTreeSet;
+
+use baokit_openbao::wire::exchange;
 use serde_json::{Value, json};
 
 use crate::cluster::raft_server;
-use crate::support::Launch;
+use crate::support::{Launch, Real};
 
 const UPDATE: &[&str] = &["read", "update"];
 const PATCH: &[&str] = &["read", "update", "patch"];
@@ -46,5 +49,64 @@ fn patch_findings_consider_every_policy_for_a_path() {
         let report = real.run(&["doctor", "--json"]).stdout;
         assert_eq!(report.contains("POLICY_PATCH_UNAPPROVED"), skips_approval, "{a} {b}: {report}");
         assert!(!report.contains("POLICY_NO_PATCH"), "{a} {b}: {report}");
+    }
+}
+
+/// Returns the rules that doctor suggests for each of its findings about the policy `shop`, with their codes.
+fn suggestions(real: &Real) -> Vec<(String, String)> {
+    let report: Value = serde_json::from_str(&real.run(&["doctor", "--json"]).stdout).unwrap();
+    let findings = report["findings"].as_array().unwrap().iter();
+    let about_shop = findings.filter(|finding| finding["what"].as_str().unwrap().starts_with("the policy shop "));
+    let suggestion = |finding: &Value| {
+        let rules = finding["fix"].as_str().unwrap().lines().filter(|line| line.starts_with("path "));
+        (finding["code"].as_str().unwrap().to_owned(), rules.collect::<Vec<_>>().join("\n"))
+    };
+    about_shop.map(suggestion).collect()
+}
+
+#[test]
+fn following_doctor_repairs_rules_that_match_no_secret() {
+    let real = raft_server();
+    for name in ["app", "admin"] {
+        real.write(&format!("secret/shop/{name}"), json!({"key": "value"}));
+    }
+    let set_policy = |text: &str| real.post("sys/policies/acl/shop", json!({"policy": text}));
+    let token = real.post("auth/token/create", json!({"policies": ["shop"]}))["auth"]["client_token"].clone();
+    let may_read = |path: &str| {
+        let headers = [("X-Vault-Token".to_owned(), token.as_str().unwrap().to_owned())];
+        exchange(real.server.address(), "GET", &format!("/v1/secret/{path}"), &headers, b"").unwrap().status == 200
+    };
+    let grant = |path: &str| format!("path \"{path}\" {{ capabilities = [\"read\"] }}\n");
+    let deny = |path: &str| format!("path \"{path}\" {{ capabilities = [\"deny\"] }}\n");
+    for (granted, denied, codes) in [
+        ("secret/shop/*", "secret/shop/admin", ["POLICY_GRANTS_NOTHING", "POLICY_DENIES_NOTHING"]),
+        ("secret/data/shop/* ", "secret/shop/adm* ", ["POLICY_LITERAL_STAR"; 2]),
+    ] {
+        set_policy(&(grant("secret/data/shop/*") + &deny(denied)));
+        assert!(may_read("data/shop/admin"), "{denied} denies nothing");
+        set_policy(&(grant(granted) + &deny(denied)));
+        assert!(!may_read("data/shop/app"), "{granted} grants nothing");
+
+        let (found, rules): (Vec<_>, Vec<_>) = suggestions(&real).into_iter().unzip();
+        assert_eq!(BTreeSet::from_iter(found), BTreeSet::from(codes.map(str::to_owned)), "{granted} {denied}");
+        set_policy(&rules.join("\n"));
+        assert!(
+            may_read("data/shop/app") && !may_read("data/shop/admin") && !may_read("metadata/shop/admin"),
+            "{rules:?}"
+        );
+        assert_eq!(suggestions(&real), [], "{rules:?}");
+    }
+
+    for (twin, codes) in [
+        ("secret/data/shop/admin", &[][..]),
+        ("secret/data/shop/adm*", &[]),
+        // The grant takes precedence over these.
+        ("secret/+/shop/admin", &["POLICY_DENIES_NOTHING"]),
+        ("secret/data/*", &["POLICY_DENIES_NOTHING"]),
+        ("secret/data/*/admin", &["POLICY_DENIES_NOTHING", "POLICY_LITERAL_STAR"]),
+    ] {
+        set_policy(&(grant("secret/data/shop/*") + &deny("secret/shop/admin") + &deny(twin)));
+        assert_eq!(may_read("data/shop/admin"), !codes.is_empty(), "{twin}");
+        assert_eq!(Vec::from_iter(suggestions(&real).into_iter().map(|(code, _)| code)), codes, "{twin}");
     }
 }
