@@ -102,7 +102,9 @@ USUAL = {
     "rust": Suite(part_rust.rust, "rust", "", EVERY_LANGUAGE + "docs tests/docs tests/telemetry examples/quickstart", LIGHT),
     "quickstart": Suite(part_rust.quickstart, "rust", "OpenBao", RUST + "examples/quickstart", IDLE),
     "flow": Suite(part_flow.flow, "rust", "OpenBao", PYTHON, IDLE),
-    "cli": Suite(part_cli.cli, "rust", "Linux OpenBao", CLI + "examples/cli examples/deploy/policy.hcl tests/vectors docs", IDLE),
+    "cli": Suite(
+        part_cli.cli, "rust", "Linux OpenBao jq", CLI + "examples/cli examples/deploy/policy.hcl tests/vectors docs", IDLE
+    ),
     "simulation-short": Suite(part_rust.simulation_short, "rust", "", CORE + "tests/simulation", IDLE),
 }
 MORE = {
