@@ -390,6 +390,20 @@ def test_other_statements_need_no_owner_role(connect: Connect) -> None:
         execute(wrapper, "CREATE TABLE b ()")
 
 
+@pytest.mark.parametrize("name", ["create", "a create table"])
+def test_named_placeholder_is_not_a_command(connect: Connect, name: str) -> None:
+    # Without a role, a CREATE is refused. The user may not switch to postgres.
+    for wrapper in (connect(), connect(OWNER_ROLE="postgres")):
+        with wrapper.cursor() as cursor:
+            cursor.execute(f"SELECT %({name})s", {name: 7})
+            assert cursor.fetchone() == (7,)
+
+
+def test_quote_in_a_named_placeholder_hides_no_command(connect: Connect) -> None:
+    with connect().cursor() as cursor, pytest.raises(ImproperlyConfigured, match="has no OWNER_ROLE"):
+        cursor.execute("SELECT %(it's)s; CREATE TABLE a (b text DEFAULT 'c')", {"it's": 7})
+
+
 @pytest.mark.usefixtures("owners")
 def test_create_keeps_the_applications_own_role(connect: Connect) -> None:
     wrapper = connect(OWNER_ROLE="postgres")

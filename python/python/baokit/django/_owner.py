@@ -46,6 +46,7 @@ _STATIC_ROLE = re.compile(r"://.+/static-creds/[^/]+$")
 _QUOTED_OR_COMMENT = re.compile(
     r"""
     \bE'(?:[^'\\]|\\.|'')*' | '[^']*' | "[^"]*" | --[^\n]* | /\*.*?\*/
+    | %\( [^)]+ \) [bst]  # A named placeholder, such as %(create)s.
     | (?P<do> \bDO \s+ (LANGUAGE \s+ \w+ \s+)? )? (?<!\w) (?P<tag> \$ ([^\W\d]\w*)? \$ ) (?P<body> .*?) (?P=tag)
     """,
     re.DOTALL | re.IGNORECASE | re.VERBOSE,
@@ -54,7 +55,7 @@ _INNER_COMMIT = re.compile(r"(^|;|\b(BEGIN|ELSE|LOOP|THEN)\b)\s*(COMMIT|ROLLBACK
 
 
 def creating_code(sql: object, connection: Connection) -> str | None:
-    """Returns `sql` without its strings and comments, if the current role would own something that it creates."""
+    """Returns `sql` without its strings, comments and placeholders, if the current role would own something that it creates."""
     if hasattr(sql, "as_string"):
         sql = sql.as_string(connection)
     text = sql.decode(errors="replace") if isinstance(sql, bytes) else str(sql)
