@@ -1044,6 +1044,11 @@ class DevServer:
         """
         Starts the server. It runs until close() or the end of the with block.
         """
+    @staticmethod
+    def _is_server_variable(name: str) -> bool:
+        """
+        Returns whether a variable could lead a test to a real server.
+        """
     def advance(self, /, seconds: SupportsFloat | SupportsIndex | timedelta) -> None:
         """
         Advances the server's clock by a number of seconds or a timedelta, so that tokens and secret IDs expire sooner.

@@ -5,7 +5,8 @@ from __future__ import annotations
 import itertools
 import os
 import threading
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from weakref import WeakKeyDictionary
 
 from . import AsyncClient
@@ -103,11 +104,6 @@ class Sharing:
         self._seen.add(subject)
         return True
 
-    def needs_reset_after(self, url: str) -> bool:
-        """Returns `True` if a client has this test server's node, or if there are no clients, but possibly used tokens."""
-        clients = list(filter(None, [self.supplied, *self._clients.values()]))
-        return not clients or any(url in client.settings["nodes"] for client in clients)
-
 
 current = Sharing(None)
 
@@ -133,3 +129,14 @@ def set_shared_client(client: AsyncClient | None) -> None:
     if client is not None and not isinstance(client, AsyncClient):
         raise TypeError(f"the shared client must be a baokit.AsyncClient or None, not {type(client).__name__}")
     current = Sharing(client)
+
+
+@contextmanager
+def separate_sharing() -> Iterator[None]:
+    """Gives a test its own shared client, from the variables at its first call, and then restores the previous one."""
+    global current
+    previous, current = current, Sharing(None)
+    try:
+        yield
+    finally:
+        current = previous

@@ -7,7 +7,7 @@
         server.advance(3600)                                # tokens are an hour older now
         assert server.requests[0].target == "/v1/secret/data/app"
 
-In pytest the fixture `baokit_server` is one, new for each test.
+In pytest the fixture `baokit_server` is one, new for each test. It also replaces the server's variables in os.environ.
 """
 
 from ._answers import Request

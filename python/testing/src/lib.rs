@@ -12,6 +12,7 @@ use pyo3::inspect::PyStaticExpr;
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
 use pyo3::type_hint_identifier;
+use pyo3::types::PyString;
 
 #[derive(FromPyObject)]
 enum Elapsed {
@@ -82,6 +83,13 @@ impl DevServer {
             ("OPENBAO_TOKEN", self.root_token()?),
             ("TENANT_ALLOWED_MOUNTS", "secret".to_owned()),
         ]))
+    }
+
+    /// Returns whether a variable could lead a test to a real server.
+    #[staticmethod]
+    fn _is_server_variable(name: &Bound<'_, PyString>) -> bool {
+        // A variable that isn't UTF-8 has surrogates.
+        baokit_devserver::DevServer::is_server_variable(&name.to_string_lossy())
     }
 
     /// The requests that the server handled, oldest first.
