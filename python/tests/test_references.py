@@ -114,13 +114,9 @@ DERIVED = [
     f"Bearer {TOKEN}",
     f"Bearer {TOKEN}".encode(),
     bytearray(b"\xff " + TOKEN.encode()),
-    {TOKEN, f"{TOKEN}2"},
-    frozenset([("user", TOKEN)]),
-    namedtuple("Login", "password")({"key": TOKEN}),
     deque([TOKEN]),
     MappingProxyType({"key": TOKEN}),
     SimpleNamespace(key=TOKEN),
-    frozendict(key=TOKEN),
 ]
 
 
@@ -162,6 +158,40 @@ def test_tuples_are_rebuilt_and_cycles_end(client: Client) -> None:
     settings["SELF"] = settings
     resolve_references(settings, client=client)
     assert settings["A"] == [settings["B"]] == [(("canary", ["canary"]),)]
+
+
+Login = namedtuple("Login", "user password", defaults=["default"])
+CONTAINERS: dict[str, Callable[[object], object]] = {
+    "frozendict": lambda it: frozendict(key=it, other=1),
+    "set": lambda it: {it, 1},
+    "frozenset": lambda it: frozenset([("user", it)]),
+    "named tuple": lambda it: Login("app", it),
+    "nested": lambda it: (frozendict(a=Login([{it}], {frozendict(b=it)})),),
+}
+
+
+@pytest.mark.parametrize("kind", CONTAINERS)
+def test_reference_in_another_container_is_resolved(kind: str, client: Client, caplog: pytest.LogCaptureFixture) -> None:
+    expected = CONTAINERS[kind]("canary")
+    unchanged = CONTAINERS[kind]("text")
+    settings = resolve_references({"A": CONTAINERS[kind](TOKEN), "B": unchanged}, client=client)
+    assert settings["A"] == expected and type(settings["A"]) is type(expected)
+    assert settings["B"] is unchanged and not caplog.messages
+
+
+def test_missing_optional_reference_leaves_a_named_tuple_its_fields(client: Client) -> None:
+    missing = f"optional:{TOKEN}-typo"
+    settings = {"A": Login(missing, missing), "B": {missing, 1}, "C": frozendict(key=missing), "D": Login(TOKEN, TOKEN)}
+    resolve_references(settings, client=client, literal=["D.user"])
+    assert settings == {"A": (None, "default"), "B": {1}, "C": {}, "D": (TOKEN, "canary")}
+
+
+@pytest.mark.parametrize("item", ["openbao+kv2://secret/app", ("openbao+kv2://secret/app",)])
+def test_object_in_a_set_fails_and_changes_nothing(item: object, client: Client) -> None:
+    settings = {"A": {item}, "B": TOKEN}
+    with pytest.raises(BaokitError, match=r"can't resolve A\.0.*WRONG_TYPE.*set"):
+        resolve_references(settings, client=client)
+    assert settings == {"A": {item}, "B": TOKEN}
 
 
 def test_lazy_objects_are_not_evaluated() -> None:

@@ -23,14 +23,43 @@ _MAX_BYTES = 65_536
 
 
 @dataclass(eq=False)
+class Copy:
+    """A mutable copy of a tuple, named tuple, set or `frozendict`, whose items can't be assigned."""
+
+    kind: Any
+    items: list[Any] | dict[Any, Any]
+
+    @classmethod
+    def of(cls, value: Any) -> Copy | None:  # noqa: ANN401 (narrowed by its type)
+        """Returns `None` for other types. That includes most subclasses, whose constructors are unknown."""
+        kind = type(value)
+        if kind in (tuple, set, frozenset):
+            return cls(kind, list(value))
+        if kind is _FROZEN_DICT:
+            return cls(kind, dict(value))
+        if issubclass(kind, tuple) and hasattr(kind, "_field_defaults"):
+            return cls(kind, dict(zip(value._fields, value, strict=False)))
+        return None
+
+    def rebuild(self) -> object:
+        if isinstance(self.items, dict) and self.kind is not _FROZEN_DICT:
+            # A named tuple can't lose the field of a missing optional secret.
+            items = self.kind._field_defaults | self.items
+            return self.kind._make(items.get(name) for name in self.kind._fields)
+        return self.kind(self.items)
+
+
+@dataclass(eq=False)
 class Slot:
     """A place to fill, with its dotted name."""
 
     container: Any
     key: object
     name: str
-    # A reference, or the error for a broken one; or the items of a tuple that contains one, since it must be replaced.
-    value: str | BaokitError | list[object]
+    # A reference, or the error for a broken one; or the copy of a container that has one, and so must be replaced.
+    value: str | BaokitError | Copy
+    # Whether the value is part of a set's item, and so must be hashable.
+    is_in_set: bool = False
 
 
 class Search:
@@ -69,13 +98,21 @@ class Search:
                 self._visit(value, f"{name}.", depth + 1)
                 if issubclass(kind, dict):
                     self._others.append((name, list(value)))
-            elif kind is tuple:
-                items, start = list(value), len(self.slots)
-                self._visit(items, f"{name}.", depth + 1)
-                if len(self.slots) > start:
-                    self.slots.insert(start, Slot(container, key, name, items))
+            elif copy := Copy.of(value):
+                self._visit_copy(Slot(container, key, name, copy), copy, depth)
             else:
                 self._visit_leaf(container, key, name, value)
+
+    def _visit_copy(self, slot: Slot, copy: Copy, depth: int) -> None:
+        start = len(self.slots)
+        self._visit(copy.items, f"{slot.name}.", depth + 1)
+        if copy.kind is _FROZEN_DICT:
+            self._others.append((slot.name, list(copy.items)))
+        if copy.kind in (set, frozenset):
+            for inner in self.slots[start:]:
+                inner.is_in_set = True
+        if len(self.slots) > start:
+            self.slots.insert(start, slot)
 
     def _visit_leaf(self, container: object, key: object, name: str, value: Any) -> None:  # noqa: ANN401 (narrowed by its type)
         try:

@@ -12,7 +12,7 @@ from . import BaokitError, Client, Secret
 from ._baokit import _read_references
 from ._errors import make  # type: ignore[attr-defined]
 from ._frames import clears_frames
-from ._reference_search import Search, Slot
+from ._reference_search import Copy, Search, Slot
 from ._temporary import temporary_client
 
 # `None` is a missing optional secret.
@@ -25,9 +25,10 @@ def resolve_references[Settings: MutableMapping[Any, Any]](
 ) -> Settings:
     """Replaces each value such as `openbao+kv2://secret/app#key` with its secret, in place, and returns `settings`.
 
-    It searches nested dicts, lists and tuples, and reads all references with one `read_many`. After `optional:`, a
-    missing or null secret removes its key or item. In `os.environ`, a reference needs a `#key`, and a value that isn't a
-    string becomes JSON. A broken reference, such as one in quotes or inside an f-string, fails before any request.
+    It searches nested dicts, frozendicts, lists, sets and tuples, and reads all references with one `read_many`. After
+    `optional:`, a missing or null secret removes its key or item; a named tuple's field gets its default, or `None`. In
+    `os.environ`, a reference needs a `#key`, and a value that isn't a string becomes JSON. A broken reference, such as one
+    in quotes or inside an f-string, fails before any request.
 
     `client` may be a function, which is called only if there are references. Without it, a temporary `Client.from_env()`
     reads them. `literal` names keys to leave alone, as in `CACHES.default.LOCATION`. A failure changes nothing, and
@@ -49,15 +50,16 @@ def resolve_references[Settings: MutableMapping[Any, Any]](
             given = client if client is None or isinstance(client, Client) else client()
             with temporary_client() if given is None else nullcontext(given) as reader:
                 reads = _read_references(reader, [str(slot.value) for slot in pending])
-            results |= zip(pending, map(_as_variable, reads) if is_environment else reads, strict=True)
+            for slot, read in zip(pending, map(_as_variable, reads) if is_environment else reads, strict=True):
+                results[slot] = _as_set_item(read) if slot.is_in_set else read
         except BaokitError as error:
             results |= dict.fromkeys(pending, error)
     if failures := {slot: result for slot, result in results.items() if isinstance(result, BaokitError)}:
         raise _combine(failures) from next(iter(failures.values()))
     # Backwards, so that removing an item moves no other slot, and a tuple's items are complete before it is rebuilt.
     for slot in reversed(slots):
-        if isinstance(slot.value, list):
-            slot.container[slot.key] = tuple(slot.value)
+        if isinstance(slot.value, Copy):
+            slot.container[slot.key] = slot.value.rebuild()
         elif isinstance(secret := results[slot], Secret):
             slot.container[slot.key] = _text(secret) if is_environment else secret.expose()
         else:
@@ -69,6 +71,12 @@ def _as_variable(result: _Result) -> _Result:
     if isinstance(result, Secret) and not _fits_environment(_text(result)):
         reason = "the value has a character that a variable can't hold, such as NUL"
         return new_error("INVALID_VALUE", reason, "store it as base64")
+    return result
+
+
+def _as_set_item(result: _Result) -> _Result:
+    if isinstance(result, Secret) and isinstance(result.expose(), dict | list):
+        return new_error("WRONG_TYPE", "a set can't hold an object or an array", "select one value with #key, or use a list")
     return result
 
 
