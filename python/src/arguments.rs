@@ -14,6 +14,7 @@ use serde::de::DeserializeOwned;
 
 use crate::durations::{period, seconds, timedelta, whole_seconds};
 use crate::errors::{with_cause, with_code, wrong_type, wrong_value};
+use crate::modules::import;
 use crate::results::IntoPython;
 use crate::rotation::Rotation;
 use crate::values::{SecretValue, from_json, merge_patch, secret_value};
@@ -41,7 +42,7 @@ pub fn file_path(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<
     if !value.is_instance_of::<PyString>() && !is_path_like(value)? {
         return Err(wrong_type(label, "str or os.PathLike", value, code));
     }
-    text(label, &value.py().import("os")?.call_method1("fsdecode", (value,))?, code)
+    text(label, &import(value.py(), "os")?.call_method1("fsdecode", (value,))?, code)
 }
 
 /// Converts an iterable of str.
@@ -246,7 +247,7 @@ fn file_or_bytes(_: &str, value: &Bound<'_, PyAny>, _: Code) -> PyResult<Py<PyAn
     if !value.is_instance_of::<PyBytes>() {
         return Ok(value.clone().unbind());
     }
-    value.py().import("io")?.call_method1("BytesIO", (value,)).map(Bound::unbind)
+    import(value.py(), "io")?.call_method1("BytesIO", (value,)).map(Bound::unbind)
 }
 
 /// A request body: JSON or raw bytes.

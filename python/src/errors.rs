@@ -11,6 +11,7 @@ use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
 use pyo3::types::PyDict;
 
+use crate::modules::cached_import;
 use crate::results::IntoPython;
 use crate::values::SecretValue;
 
@@ -30,7 +31,7 @@ pub fn raise(py: Python<'_>, error: Error) -> PyErr {
     let approval = error.approval().into_python(py);
     let (message, code, advice) = (error.to_string(), error.code().as_str(), error.advice());
     let fields = (message, code, error.subject(), error.node(), error.tries(), messages.ok(), advice, approval.ok());
-    let result = MAKE.import(py, "baokit._errors", "make").and_then(|make| make.call1(fields));
+    let result = cached_import(py, "baokit._errors", "make", &MAKE).and_then(|make| make.call1(fields));
     let result = result.and_then(|exception| {
         exception.setattr("retryable", error.is_retryable())?;
         exception.setattr("is_not_found", error.is_not_found())?;

@@ -7,7 +7,7 @@
 //! - Conversions: `arguments`, `durations`, `certificate`, `settings`, `results`, `values`, `uris`, `references` and
 //!   `errors`.
 //! - Runtime: `run`, `blocked` (threads), `inbox` (event loops), `process` (forks), `token` and `login` (the callbacks),
-//!   `steps` (a rotation's steps), `observe` (the observer) and `closing` (an awaitable `close`).
+//!   `steps` (a rotation's steps), `observe` (the observer), `closing` (an awaitable `close`) and `modules` (imports).
 //! - Tools: `enforcer`, `checks` and `caller` (policy enforcement), `asgi` (the Secrets API) and `command` (the `baokit`
 //!   command).
 
@@ -27,6 +27,7 @@ mod inbox;
 mod keep;
 mod kv2;
 mod login;
+mod modules;
 mod observe;
 mod pool;
 mod process;

@@ -15,6 +15,7 @@ use pyo3::{IntoPyObjectExt, PyTypeInfo, type_hint_identifier, type_hint_subscrip
 use serde_json::Value;
 
 use crate::errors::{Causes, raise};
+use crate::modules::import;
 use crate::run::{self, ObjectResult};
 use crate::send::ApiResponse;
 use crate::transit::Plaintext;
@@ -132,7 +133,7 @@ returned! {
 
 /// Creates an instance of one of the package's classes.
 fn instance(py: Python<'_>, module: &str, class: &str, fields: &[(&str, Py<PyAny>)]) -> ObjectResult {
-    py.import(module)?.getattr(class)?.call((), Some(&fields.into_py_dict(py)?)).map(Bound::unbind)
+    import(py, module)?.getattr(class)?.call((), Some(&fields.into_py_dict(py)?)).map(Bound::unbind)
 }
 
 // The build script generates the conversions of core's structs.
@@ -174,7 +175,7 @@ direct! {
     ChangeReason: STR, |py, it| it.to_string().into_py_any(py);
     Created: STR, |py, it| it.to_string().into_py_any(py);
     SecretUri: type_hint_identifier!("baokit._uris", "SecretUri"),
-        |py, it| py.import("baokit._uris")?.getattr("SecretUri")?.call_method1("_of", uri_parts(&it)).map(Bound::unbind);
+        |py, it| import(py, "baokit._uris")?.getattr("SecretUri")?.call_method1("_of", uri_parts(&it)).map(Bound::unbind);
     Bytes: type_hint_identifier!("builtins", "bytes"), |py, it| PyBytes::new(py, &it.0).into_py_any(py);
     JsonObject: type_hint_subscript!(type_hint_identifier!("builtins", "dict"), STR, ANY),
         |py, it| from_json(py, &it.0).map(Bound::unbind);

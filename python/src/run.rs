@@ -101,9 +101,14 @@ impl Drop for Held {
     }
 }
 
-/// The `atexit` hook: waits up to [`EXIT_TIMEOUT`] until none of our threads holds the GIL.
+/// The `atexit` hook: prepares for calls from `__del__`, and waits up to [`EXIT_TIMEOUT`] until none of our threads
+/// holds the GIL.
 #[pyfunction]
 fn _let_threads_finish(py: Python<'_>) -> PyResult<()> {
+    // The `baokit` command makes no such calls. A failure only affects those calls, which then report their own.
+    if crate::command::logger().is_none() {
+        let _ = crate::modules::save(py);
+    }
     EXITING.store(true, Ordering::SeqCst);
     // Skip the wait if this process has no threads of ours, or if the interpreter is already finalizing. That happens
     // in a subinterpreter, where releasing the GIL this late could block forever.
@@ -225,8 +230,14 @@ fn has_greenlets(py: Python<'_>) -> PyResult<bool> {
 
 /// Returns the module `name` if the application has imported it.
 fn imported<'py>(py: Python<'py>, name: &Bound<'py, PyString>) -> PyResult<Option<Bound<'py, PyAny>>> {
+    // During interpreter shutdown, an unloaded module's entry is `None`.
+    Ok(loaded_modules(py)?.get_item(name)?.filter(|module| !module.is_none()))
+}
+
+/// Returns `sys.modules`.
+fn loaded_modules(py: Python<'_>) -> PyResult<&Bound<'_, PyDict>> {
     static MODULES: PyOnceLock<Py<PyDict>> = PyOnceLock::new();
-    MODULES.import(py, "sys", "modules")?.get_item(name)
+    MODULES.import(py, "sys", "modules")
 }
 
 async fn interruptible<T>(call: impl Future<Output = T>) -> PyResult<T> {
@@ -430,6 +441,8 @@ pub fn set_up(py: Python<'_>) -> PyResult<()> {
              `WSGIApplicationGroup %{GLOBAL}` for all applications that use it, or give each its own WSGIDaemonProcess",
         ));
     }
+    // The first call may come from `__del__` during interpreter shutdown, when `sys` can't be imported.
+    loaded_modules(py)?;
     // Ignore the error from a second import: the first logger stays in place.
     let _ = log::set_logger(&PythonLogging);
     log::set_max_level(LevelFilter::Info);

@@ -14,6 +14,7 @@ use pyo3::types::{PyDict, PyString, PyTuple};
 use crate::arguments::{Converter, count, file_path, flag, is_path_like, json_object, strings, text};
 use crate::durations::float_seconds;
 use crate::errors::{Causes, raise, with_cause, with_code, wrong_type};
+use crate::modules::import;
 use crate::token::Callbacks;
 use crate::{login, token};
 
@@ -142,7 +143,7 @@ fn reader(kind: Kind) -> Converter<String> {
 /// Returns `env`, or `os.environ` by default. Reading the environment from Rust would race with Python threads that
 /// modify it.
 pub fn environment<'py>(py: Python<'py>, env: Option<Bound<'py, PyAny>>) -> PyResult<Bound<'py, PyAny>> {
-    env.map_or_else(|| py.import("os")?.getattr("environ"), Ok)
+    env.map_or_else(|| import(py, "os")?.getattr("environ"), Ok)
 }
 
 pub fn value_of(env: &Bound<'_, PyAny>, key: &str) -> PyResult<Option<String>> {

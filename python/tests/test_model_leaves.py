@@ -67,7 +67,7 @@ def test_config_and_json_serializers_apply(client: Client) -> None:
 
 def test_patch_converts_leaves_and_keeps_unset_keys(client: Client) -> None:
     client.write(URI, {"note": "kept"})
-    client.patch(URI, Key())
+    client.patch(URI, Key(token=Key().token, expires=Key().expires))
     assert client.read(URI).expose() == {"token": "canary", "expires": "2030-01-02T03:04:00Z", "note": "kept"}
 
 

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cached_property
+from pathlib import Path
 
 import pydantic
 import pytest
@@ -16,10 +18,13 @@ from pydantic import (
     SecretStr,
     SerializerFunctionWrapHandler,
     computed_field,
+    field_validator,
     model_serializer,
 )
+from pydantic.alias_generators import to_camel
 
-from baokit import Client
+from baokit import AsyncClient, BaokitError, Client
+from baokit.testing import DevServer
 
 URI = "openbao+kv2://secret/app"
 OLD = {"user": "app", "password": "old"}
@@ -67,15 +72,17 @@ def test_patch_keeps_unset_keys_of_nested_models(client: Client, outer: type) ->
     assert client.read(URI).expose() == {"db": NEW}
 
 
-def test_patch_applies_other_defaults_and_changes_inside_them(client: Client) -> None:
+def test_patch_applies_factories_and_changes_inside_defaults(client: Client) -> None:
     class WithPort(Nested):
-        port: int = 5432
+        port: int = Field(default_factory=lambda: 5432)
+        hosts: list[str] = Field([])
 
     changes = WithPort()
+    changes.hosts.append("a")
     changes.db.password = None
     client.write(URI, {"db": OLD})
     client.patch(URI, changes)
-    assert client.read(URI).expose() == {"db": {"user": "app"}, "port": 5432}
+    assert client.read(URI).expose() == {"db": {"user": "app"}, "port": 5432, "hosts": ["a"]}
 
 
 def test_write_and_lists_store_unset_fields(client: Client) -> None:
@@ -107,7 +114,7 @@ def test_chosen_names_apply_without_warning(client: Client, caplog: pytest.LogCa
 
     key = str.upper if by_alias else str
     client.write(URI, {key("user"): "app"})
-    client.patch(URI, Login(PASSWORD="new"))
+    client.patch(URI, Login(PASSWORD="new", port=1))
     assert client.read(URI).expose() == {key("user"): "app", key("password"): "new", "port": 1}
     assert not caplog.messages
 
@@ -195,7 +202,7 @@ def test_patch_omits_a_computed_none_that_a_serializer_moved(client: Client) -> 
 def test_patch_omits_a_computed_none_of_a_dataclass_in_a_model(client: Client, decorator: Callable[[type], type]) -> None:
     @decorator
     class Login:
-        user: str | None = None
+        user: str | None
 
         @computed_field
         @property
@@ -203,8 +210,179 @@ def test_patch_omits_a_computed_none_of_a_dataclass_in_a_model(client: Client, d
             return None
 
     client.write(URI, {"db": {"user": "old", "dsn": "kept"}})
-    client.patch(URI, RootModel[dict[str, Login]]({"db": Login()}))
+    client.patch(URI, RootModel[dict[str, Login]]({"db": Login(None)}))
     assert client.read(URI).expose() == {"db": {"dsn": "kept"}}
+
+
+Patch = Callable[[object], object]
+
+
+@pytest.fixture(params=["patch", "kv2.patch", "async patch", "async kv2.patch"])
+def patch(request: pytest.FixtureRequest, client: Client, baokit_server: DevServer) -> Patch:
+    def call(changes: object) -> object:
+        is_async = "async" in request.param
+        caller = AsyncClient.from_env(baokit_server.env) if is_async else client
+        result = caller.kv2("secret").patch("app", changes) if "kv2" in request.param else caller.patch(URI, changes)
+        return asyncio.run(result) if is_async else result
+
+    return call
+
+
+class Camel(BaseModel, alias_generator=to_camel):
+    api_key: str
+    host_name: str = "localhost"
+
+
+@pydantic.dataclasses.dataclass
+class CamelData:
+    api_key: str = Field(alias="apiKey")
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [
+        Camel(apiKey="canary"),
+        {"a": Camel(apiKey="canary")},
+        {"a": [Camel(apiKey="canary")]},
+        Open(a=[Camel(apiKey="canary")]),
+        CamelData(apiKey="canary"),
+        Open(a=CamelData(apiKey="canary")),
+    ],
+)
+def test_patch_with_an_ignored_alias_fails(client: Client, patch: Patch, changes: object) -> None:
+    client.write(URI, {"apiKey": "leaked"})
+    for _ in range(2):
+        with pytest.raises(BaokitError, match=r"INVALID_VALUE.*\.api_key.*serialize_by_alias.*stored keys") as raised:
+            patch(changes)
+    assert "canary" not in str(raised.value)
+    assert client.read(URI).version == 1
+
+
+def test_patch_ignores_the_alias_of_an_omitted_field(client: Client) -> None:
+    class Partly(Update, alias_generator=to_camel):
+        host_name: str = "localhost"
+
+    client.write(URI, OLD)
+    client.patch(URI, Partly(password="new"))
+    assert client.read(URI).expose() == NEW
+
+
+class Settings(BaseModel, validate_default=True):
+    host: str = "localhost"
+    folder: Path = "/tmp"
+    token: SecretStr = "changeme"
+    options: dict[str, list[int]] = {"ports": [1]}
+    db: Update = Update(user="default")
+    password: str = "changeme"
+
+
+STORED = {"host": "db", "folder": "/srv", "token": "real", "options": {"ports": [2]}, "db": OLD, "password": "old"}
+
+
+def test_patch_omits_unset_defaults(client: Client, patch: Patch) -> None:
+    client.write(URI, STORED)
+    patch(Settings(password="new"))
+    assert client.read(URI).expose() == STORED | {"password": "new"}
+    patch(Settings(host="localhost"))
+    assert client.read(f"{URI}#host").expose() == "localhost"
+
+
+@pytest.mark.parametrize("outer", [dict, Open, Holder, RootModel[dict[str, Settings]]])
+def test_patch_omits_unset_defaults_of_nested_models(client: Client, outer: type) -> None:
+    client.write(URI, {"db": STORED})
+    client.patch(URI, outer(db=Settings(password="new")))
+    assert client.read(URI).expose() == {"db": STORED | {"password": "new"}}
+
+
+def test_patch_omits_unset_defaults_that_a_serializer_moved(client: Client) -> None:
+    class Upper(BaseModel):
+        host: str = "localhost"
+        db: Settings
+
+        @model_serializer(mode="wrap")
+        def _upper(self, dump: SerializerFunctionWrapHandler) -> object:
+            return {"app": {key.upper(): value for key, value in dump(self).items()}}
+
+    client.write(URI, {"app": {"HOST": "db", "DB": STORED}})
+    client.patch(URI, Upper(db=Settings(password="new")))
+    assert client.read(URI).expose() == {"app": {"HOST": "db", "DB": STORED | {"password": "new"}}}
+
+
+def test_patch_writes_what_a_validator_or_serializer_derives(client: Client) -> None:
+    class Derived(BaseModel, validate_default=True):
+        token: str = ""
+        host: str = "localhost"
+        port: int = 1
+        _generate = field_validator("token")(lambda token: token or "generated")
+
+        @model_serializer
+        def _join(self) -> object:
+            return {"token": self.token, "host": f"{self.host}:{self.port}"}
+
+    client.write(URI, OLD)
+    client.patch(URI, Derived(port=2))
+    assert client.read(URI).expose() == OLD | {"token": "generated", "host": "localhost:2"}
+
+
+@dataclass
+class Data:
+    user: str | None = None
+    password: str | None = None
+
+
+@pydantic.dataclasses.dataclass
+class ValidatedData:
+    user: str | None = Field(None)
+    password: str | None = None
+
+
+@dataclass
+class DataHolder:
+    db: Data = field(default_factory=Data)
+
+
+@pytest.mark.parametrize("changes", [Settings(), Nested(), Data(), DataHolder(), {"db": Update()}, Open(db={"a": Data()})])
+def test_patch_with_nothing_left_fails(client: Client, patch: Patch, changes: object) -> None:
+    client.write(URI, {"db": "dsn"})
+    with pytest.raises(BaokitError, match=r"INVALID_VALUE.*would change nothing"):
+        patch(changes)
+    assert client.read(URI).version == 1
+
+
+def test_patch_omits_a_nested_model_with_nothing_left(client: Client) -> None:
+    client.write(URI, {"db": "dsn"})
+    client.patch(URI, {"db": Settings(), "empty": {}})
+    assert client.read(URI).expose() == {"db": "dsn", "empty": {}}
+
+
+@pytest.mark.parametrize("kind", [Data, ValidatedData])
+def test_patch_omits_the_default_none_of_a_dataclass(client: Client, patch: Patch, kind: type) -> None:
+    changes = kind(password="new")
+    client.write(URI, OLD | {"a": OLD, "b": {"db": OLD}})
+    patch(changes)
+    patch({"a": changes, "b": Open(db=changes)})
+    assert client.read(URI).expose() == NEW | {"a": NEW, "b": {"db": NEW}}
+
+
+def test_patch_omits_the_default_none_of_a_dataclass_under_its_alias(client: Client) -> None:
+    class Upper(BaseModel, alias_generator=str.upper, serialize_by_alias=True):
+        db: Data
+
+    client.write(URI, {"DB": {"USER": "app"}})
+    client.patch(URI, Upper(DB=Data(password="new")))
+    assert client.read(URI).expose() == {"DB": {"USER": "app", "PASSWORD": "new"}}
+
+
+def test_none_that_is_not_the_default_removes_a_key(client: Client) -> None:
+    @dataclass
+    class Removal:
+        user: str | None
+        password: str | None = "default"
+
+    client.write(URI, OLD | {"port": 1, "host": "db"})
+    client.patch(URI, Removal(None, None))
+    client.patch(URI, {"port": None})
+    assert client.read(URI).expose() == {"host": "db"}
 
 
 def test_set_of_secrets_is_not_sent_as_asterisks(client: Client) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import gc
+import os
 import subprocess
 import sys
 from collections import UserDict
@@ -101,6 +102,31 @@ threading.Thread(target=write).start()
 def test_value_that_contains_itself_does_not_overflow_a_small_stack() -> None:
     result = subprocess.run([sys.executable, "-c", WRITE_CYCLES], capture_output=True, text=True, timeout=60, check=False)
     assert (result.returncode, result.stdout.split()) == (0, ["INVALID_VALUE"] * 2), result.stderr
+
+
+WRITE_REPEATED = """
+import resource, sys
+from baokit import AsyncClient, BaokitError, Client
+
+client, uri, large = Client.from_env(), "openbao+kv2://secret/app", "x" * 1_000_000
+client.write(uri, {"key": large})
+secret = client.read(uri)
+value = {"key": eval(sys.argv[1])}
+resource.setrlimit(resource.RLIMIT_DATA, (2**31, 2**31))
+for call in (client.write, AsyncClient.from_env().patch):
+    try:
+        call(uri, value)
+    except BaokitError as error:
+        print(error.code)
+"""
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="other systems don't enforce RLIMIT_DATA")
+@pytest.mark.parametrize("value", ["[large] * 5000", "[{large: 0}] * 5000", "[secret] * 5000", "[[0] * 100_000] * 5000"])
+def test_value_with_repeated_parts_is_refused_at_the_size_limit(value: str, baokit_server: DevServer) -> None:
+    command = [sys.executable, "-c", WRITE_REPEATED, value]
+    done = subprocess.run(command, env=os.environ | baokit_server.env, capture_output=True, text=True, timeout=120, check=False)
+    assert (done.returncode, done.stdout.split()) == (0, ["VALUE_TOO_LARGE"] * 2), done.stderr
 
 
 def test_formatted_secret_is_refused(client: Client) -> None:

@@ -47,6 +47,7 @@ def _import_for_native_module():
         _observer,
         _settings,
         _shield,
+        _shutdown,
         _steps,
         _token,
         _values,

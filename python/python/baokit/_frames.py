@@ -8,9 +8,11 @@ from __future__ import annotations
 import functools
 import sys
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
-from inspect import iscoroutinefunction
 from types import FrameType, FunctionType, MethodType
 from typing import Any, cast
+
+# The same as `inspect.CO_COROUTINE`. Importing `inspect` is slow, and each process loads this module at exit.
+_CO_COROUTINE = 0x80
 
 
 def clears_frames[Function: Callable[..., Any]](function: Function) -> Function:
@@ -19,7 +21,7 @@ def clears_frames[Function: Callable[..., Any]](function: Function) -> Function:
     That covers all that it calls, such as generators and context managers. So only the places where other code calls
     baokit need it: public functions, hooks, the start of a task, and the functions that the native module calls.
     """
-    if iscoroutinefunction(function):
+    if function.__code__.co_flags & _CO_COROUTINE:
         return cast(Function, _CoroutineFunction(function))
 
     @functools.wraps(function)

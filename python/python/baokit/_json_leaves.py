@@ -6,7 +6,6 @@ The model's JSON dump can't be written as a whole, because it has asterisks in p
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from inspect import signature
 from typing import TYPE_CHECKING
 
 from ._baokit import SecretValue
@@ -23,6 +22,8 @@ def with_json_leaves(model: BaseModel, dumped: object) -> object:
     """Converts the leaves of `dumped`, the model's Python dump. One without a JSON form stays, for the caller to reject."""
     if _is_writable(dumped):
         return dumped
+    from inspect import signature
+
     # Only the model's own dump applies its config and serializers, such as `ser_json_bytes`.
     try:
         # Without `fallback`, which is new in pydantic 2.11, the dump fails if the model holds one of baokit's secrets.

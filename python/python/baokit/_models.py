@@ -1,86 +1,135 @@
-"""Keeps the dump of a pydantic model from silently removing or missing stored keys."""
+"""Keeps the dump of a pydantic model or a dataclass from silently removing, resetting or missing stored keys."""
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Mapping
-from dataclasses import is_dataclass
-from typing import TYPE_CHECKING, Any, TypeGuard
+from dataclasses import fields, is_dataclass
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from ._errors import make  # type: ignore[attr-defined]
+from ._unset import default_nones, has_plain_default, is_model, is_unset, unset_parts
 
 if TYPE_CHECKING:
     from pydantic import BaseModel
+    from pydantic.fields import FieldInfo
 
 # The models that have caused a warning. It holds names, because a function may define its model again at each call.
 _warned: set[str] = set()
 
+_ALIAS_ADVICE = (
+    "set serialize_by_alias in the model's config to whichever matches the stored keys: True for aliases, False for field "
+    "names. A validation_alias also needs a serialization_alias"
+)
+# A dataclass outside a model is always written by name.
+_DATACLASS_ALIAS_ADVICE = "set serialize_by_alias=False in its config if the stored keys are field names, or else pass a dict"
 
-def check_models(value: object, dumped: object, *, is_patch: bool) -> None:
-    """Warns of ignored aliases in the models of `value`. For a patch, also removes unset and computed `None`s from `dumped`.
 
-    pydantic's `exclude_unset` would omit too much: other defaults, and changes inside a field's default.
+class Usage(NamedTuple):
+    """How the server uses a value."""
+
+    is_patch: bool
+    is_merged: bool
+    """Whether it is merged with the stored value. A patch replaces a list as a whole, so the items of one aren't."""
+
+
+def check_models(value: object, dumped: object, usage: Usage) -> bool:
+    """Checks the aliases of the models in `value`. If it is merged, also removes from `dumped` what the caller never set.
+
+    Returns `True` if that leaves nothing. The caller must then omit `dumped`, which would replace a stored string or list.
+
+    pydantic's `exclude_unset` would omit too much: a factory's result, and changes inside a field's default.
     """
     if getattr(type(value), "__pydantic_root_model__", False):
-        check_models(vars(value).get("root"), dumped, is_patch=is_patch)
-    elif isinstance(value, list | tuple) and isinstance(dumped, list | tuple):
-        # A patch replaces a list as a whole, so its items remove no keys.
+        return check_models(vars(value).get("root"), dumped, usage)
+    if isinstance(value, list | tuple) and isinstance(dumped, list | tuple):
         for item, dumped_item in zip(value, dumped, strict=False):
-            check_models(item, dumped_item, is_patch=False)
-    elif isinstance(dumped, dict):
-        if is_model(value):
-            _check_model(value, dumped, is_patch=is_patch)
-        elif isinstance(value, Mapping):
-            for key, item in value.items():
-                check_models(item, dumped.get(key), is_patch=is_patch)
-        elif is_dataclass(value):
-            _check_dataclass(value, dumped, is_patch=is_patch)
+            check_models(item, dumped_item, usage._replace(is_merged=False))
+    if not (isinstance(dumped, dict) and dumped):
+        return False
+    if is_model(value):
+        _check_model(value, dumped, usage)
+    elif isinstance(value, Mapping):
+        _check_items(value, dumped, usage)
+    elif is_dataclass(value):
+        _check_dataclass(value, dumped, usage)
+    return not dumped
 
 
-def is_model(value: object) -> TypeGuard[BaseModel]:
-    return hasattr(type(value), "model_fields_set")
+def omit_default_nones(value: object, dumped: dict[str, Any], keys: Mapping[str, str], usage: Usage) -> None:
+    """For a patch, removes the default `None`s of a dataclass, and checks its aliases. `keys` has each field's key."""
+    if usage.is_merged:
+        for name in default_nones(value) & keys.keys():
+            if dumped[keys[name]] is None:
+                del dumped[keys[name]]
+    if usage.is_patch and getattr(value, "__pydantic_config__", {}).get("serialize_by_alias") is not False:
+        for name, field in getattr(value, "__pydantic_fields__", {}).items():
+            if name in keys and keys[name] in dumped and _ignores_alias(name, field, keys[name]):
+                raise _alias_error(type(value), name, _DATACLASS_ALIAS_ADVICE)
 
 
-def _check_dataclass(value: object, dumped: dict[str, Any], *, is_patch: bool) -> None:
-    names = getattr(value, "__dataclass_fields__", {}).keys()
+def _check_items(items: Mapping[Any, object], dumped: dict[str, Any], usage: Usage) -> None:
+    for key, item in items.items():
+        if check_models(item, dumped.get(key), usage):
+            del dumped[key]
+
+
+def _check_dataclass(value: Any, dumped: dict[str, Any], usage: Usage) -> None:  # noqa: ANN401 (any dataclass)
+    names = [field.name for field in fields(value)]
     # pydantic doesn't record the computed fields of a standard dataclass, but they are attributes of the class.
     attributes = {key for key in dumped if hasattr(type(value), key)}
-    computed = (attributes | _computed_keys(value)) - names
-    for key in dumped.keys() - computed:
-        check_models(getattr(value, key, None), dumped[key], is_patch=is_patch)
-    if is_patch:
+    computed = (attributes | _computed_keys(value)).difference(names)
+    keys = _dataclass_keys(value, names, [key for key in dumped if key not in computed])
+    omit_default_nones(value, dumped, keys, usage)
+    _check_items({key: getattr(value, name, None) for name, key in keys.items()}, dumped, usage)
+    if usage.is_merged:
         _omit_all_nones(dumped, computed)
 
 
-def _check_model(model: BaseModel, dumped: dict[str, Any], *, is_patch: bool) -> None:
-    fields = type(model).model_fields
+def _dataclass_keys(value: object, names: list[str], keys: list[str]) -> dict[str, str]:
+    """Returns the key of each field of a dataclass that is in its dump."""
+    declared = getattr(value, "__pydantic_fields__", {})
+    aliases = {name: field.serialization_alias or name for name, field in declared.items()}
+    if set(keys) <= set(names):
+        return {key: key for key in keys}
+    if not aliases and len(keys) == len(names) and set(keys).isdisjoint(names):
+        # A standard dataclass gets its aliases from the config of the model around it, and is dumped in order.
+        return dict(zip(names, keys, strict=True))
+    return {name: key for name in names for key in (name, aliases.get(name, name)) if key in keys}
+
+
+def _check_model(model: BaseModel, dumped: dict[str, Any], usage: Usage) -> None:
+    declared = type(model).model_fields
+    serializers = model.__pydantic_decorators__.model_serializers.values()
     # An alias can be another field's name, so the dump is by alias only if names don't explain its keys.
-    aliases = {field.serialization_alias for field in fields.values()} - fields.keys()
+    aliases = {field.serialization_alias for field in declared.values()} - declared.keys()
     is_by_alias = model.model_config.get("serialize_by_alias") or not aliases.isdisjoint(dumped)
     computed = _computed_keys(model).difference(model.model_extra or ())
-    for name, field in fields.items():
+    for name, field in declared.items():
         key = (field.serialization_alias or name) if is_by_alias else name
         computed.discard(key)
         if key not in dumped:
             continue
-        # A field of the type `None` exists only to remove its key.
-        is_optional = is_patch and name not in model.model_fields_set and field.annotation is not type(None)
-        if is_optional and dumped[key] is None:
-            del dumped[key]
-            continue
-        alias = field.serialization_alias or field.validation_alias or name
-        # An AliasChoices lists several.
-        if key not in getattr(alias, "choices", [alias]):
-            _warn_of_alias(type(model), name)
         value = vars(model).get(name)
-        check_models(value, dumped[key], is_patch=is_patch)
-        # An empty object would replace a stored value that isn't an object.
-        if is_optional and is_model(value) and dumped[key] == {}:
+        if usage.is_merged and is_unset(model, name):
+            # A model's serializer may have built this key's value from other fields too.
+            is_own_value = not serializers or dumped[key] == value
+            if dumped[key] is None or (is_own_value and has_plain_default(model, name)):
+                del dumped[key]
+                continue
+        if check_models(value, dumped[key], usage):
             del dumped[key]
-    if is_patch:
+        elif _ignores_alias(name, field, key) and model.model_config.get("serialize_by_alias") is not False:
+            if usage.is_patch:
+                raise _alias_error(type(model), name, _ALIAS_ADVICE)
+            _warn_of_alias(type(model), name)
+    if usage.is_merged:
         _omit_all_nones(dumped, computed)
-    if is_patch and model.__pydantic_decorators__.model_serializers:
+    if usage.is_merged and serializers:
         _omit_renamed_computed_nones(model, dumped)
         _omit_renamed_nones(model, dumped)
-    check_models(model.model_extra, dumped, is_patch=is_patch)
+        if all(it.info.mode == "wrap" for it in serializers):
+            _omit_renamed_defaults(model, dumped)
+    _check_items(model.model_extra or {}, dumped, usage)
 
 
 def _computed_keys(value: object) -> set[str]:
@@ -145,15 +194,50 @@ def _omit_nones(dumped: dict[str, Any], explicit: object) -> None:
             _omit_nones(value, explicit.get(key))
 
 
+def _omit_renamed_defaults(model: BaseModel, dumped: dict[str, Any]) -> None:
+    """Removes the unset defaults that a wrapping `model_serializer` has renamed or moved."""
+    try:
+        explicit = model.model_dump(exclude=unset_parts(model))
+    except ValueError:
+        # The serializer needs all fields, so its full dump is the only one.
+        return
+    _omit_missing(dumped, explicit)
+
+
+def _omit_missing(dumped: dict[str, Any], explicit: object) -> None:
+    """Removes the keys at any depth of `dumped` that `explicit` lacks, and the objects that this empties."""
+    if not isinstance(explicit, dict):
+        return
+    for key, value in list(dumped.items()):
+        if key not in explicit:
+            del dumped[key]
+        elif isinstance(value, dict) and value:
+            _omit_missing(value, explicit[key])
+            if not value:
+                del dumped[key]
+
+
+def _ignores_alias(name: str, field: FieldInfo, key: str) -> bool:
+    """Returns whether a field is written under a key that isn't its alias."""
+    alias = field.serialization_alias or field.validation_alias or name
+    # An AliasChoices lists several.
+    return key not in getattr(alias, "choices", [alias])
+
+
+def _alias_error(cls: type, field: str, advice: str) -> Exception:
+    subject = f"{cls.__name__}.{field}"
+    reason = "the patch would write it under its field name, and leave the old value under its alias"
+    error: Exception = make(f"INVALID_VALUE: {subject}: {reason}; {advice}", "INVALID_VALUE", subject, None, 0, None, advice)
+    return error
+
+
 def _warn_of_alias(model: type[BaseModel], field: str) -> None:
+    # Imported late, because it is slow, and each process loads this module at exit.
+    import logging
+
     name = f"{model.__module__}.{model.__qualname__}"
-    if name in _warned or model.model_config.get("serialize_by_alias") is False:
+    if name in _warned:
         return
     _warned.add(name)
-    logging.getLogger("baokit").warning(
-        "%s.%s is written under its field name, so a reader of its alias won't see the value: to choose, set "
-        "serialize_by_alias to True or False in the model's config, or pass model_dump(by_alias=...), with "
-        "exclude_unset=True for a patch. A validation_alias also needs a serialization_alias",
-        model.__name__,
-        field,
-    )
+    message = "%s.%s is written under its field name, so a reader of its alias won't see the value: %s"
+    logging.getLogger("baokit").warning(message, model.__name__, field, _ALIAS_ADVICE)

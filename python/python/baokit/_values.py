@@ -7,19 +7,29 @@ from dataclasses import fields, is_dataclass
 
 from ._frames import clears_frames
 from ._json_leaves import with_json_leaves
-from ._models import check_models, is_model
+from ._models import Usage, check_models, omit_default_nones
+from ._unset import is_model
 
 
 @clears_frames
-def plain(value: object, is_patch: bool) -> object:
-    """Converts a mapping, dataclass or pydantic model to a dict, or unwraps a pydantic secret. Otherwise returns None."""
+def plain(value: object, is_patch: bool, is_merged: bool) -> object:
+    """Converts a mapping, dataclass or pydantic model to a dict, or unwraps a pydantic secret. Otherwise returns None.
+
+    `is_merged` is true for the parts of a patch outside its lists. If it omits all fields of `value`, the result is `...`.
+    """
+    usage = Usage(is_patch, is_merged)
     if isinstance(value, Mapping):
         return dict(value.items())
-    if is_dataclass(value) and not isinstance(value, type):
-        return {field.name: getattr(value, field.name) for field in fields(value)}
+    if isinstance(value, type):
+        return None
+    if is_dataclass(value):
+        items = {field.name: getattr(value, field.name) for field in fields(value)}
+        omit_default_nones(value, items, {name: name for name in items}, usage)
+        return ... if fields(value) and not items else items
     for method in ("model_dump", "get_secret_value"):
-        if hasattr(type(value), method) and not isinstance(value, type):
+        if hasattr(type(value), method):
             converted = getattr(value, method)()
-            check_models(value, converted, is_patch=is_patch)
+            if check_models(value, converted, usage):
+                return ...
             return with_json_leaves(value, converted) if is_model(value) else converted
     return None
