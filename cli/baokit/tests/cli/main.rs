@@ -7,6 +7,7 @@
 
 mod cluster;
 mod connection;
+mod destinations;
 mod diff;
 mod doctor;
 mod dry_runs;
