@@ -4,8 +4,6 @@
 pyo3 supplies the types, and maturin builds the library to extract them.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess
@@ -28,7 +26,7 @@ from baokit._settings import DpopSigner, MetadataChange, SecretsApiSettings, Tok
 # A separate pyproject.toml, because the package's own strips the symbols that hold the type information.
 PROJECT = """
 [build-system]
-requires = ["maturin>=1.16,<2"]
+requires = ["maturin>=1.17,<2"]
 build-backend = "maturin"
 [project]
 name = "baokit"

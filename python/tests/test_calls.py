@@ -61,9 +61,21 @@ def test_annotations_of_result_resolve(name: str) -> None:
     assert list(typing.get_type_hints(result)) == [field.name for field in dataclasses.fields(result)]
 
 
-def test_import_does_not_load_the_dataclasses() -> None:
-    check = "import sys, baokit; sys.exit('baokit._dataclasses' in sys.modules)"
-    subprocess.run([sys.executable, "-c", check], timeout=60, check=True)
+def test_import_loads_only_the_modules_that_every_application_needs() -> None:
+    # The modules of the standard library that baokit needs, with their own imports.
+    needed = "import annotationlib, atexit, collections.abc, functools, operator, sys, typing; before = set(sys.modules)"
+    program = f"{needed}; import baokit; print(*sorted(set(sys.modules) - before))"
+    loaded = subprocess.check_output([sys.executable, "-c", program], text=True, timeout=60).split()
+    own = ["_answers", "_baokit", "_errors", "_methods", "_results", "_uris"]
+    assert loaded == ["baokit", *(f"baokit.{name}" for name in own)]
+
+
+@pytest.mark.parametrize("first", ["baokit", "baokit._values", "baokit.crudservice"])
+def test_import_works_without_lazy_imports(first: str) -> None:
+    """Python 3.14 ignores `__lazy_modules__`, so it must not hide a cycle or an optional package."""
+    eager = "import sys; sys.set_lazy_imports_filter(lambda importer, *_: not importer.startswith('baokit'))"
+    program = f"{eager}; sys.modules['pydantic'] = None; import {first}; assert 'baokit._steps' in sys.modules"
+    subprocess.run([sys.executable, "-c", program], timeout=60, check=True)
 
 
 def test_response_body_is_redacted_unless_exposed(client: Client) -> None:

@@ -23,10 +23,23 @@ from ._errors import *
 from ._results import *
 from ._uris import *
 
-_LISTS = ("Entries", "Names", "Search")
-_DATACLASSES = ("Change", "KeptValue", "Stats")
+# Few applications need these, and they import slow modules such as `typing`. Python 3.14 ignores the list.
+__lazy_modules__ = [
+    f"{__name__}.{name}"
+    for name in ("_codes", "_dataclasses", "_keywords", "_lists", "_observer", "_references", "_settings", "_steps")
+]
+from ._codes import Code as Code
+from ._dataclasses import Change as Change, KeptValue as KeptValue, Stats as Stats
+from ._keywords import Settings as Settings
+from ._lists import Entries as Entries, Names as Names, Search as Search
+from ._observer import Observer as Observer, Outcome as Outcome, Span as Span
+from ._references import resolve_references as resolve_references
+from ._settings import DpopSigner as DpopSigner, MetadataChange as MetadataChange, SecretsApiSettings as SecretsApiSettings
+from ._steps import RotationSteps as RotationSteps
+
+_LAZY_NAMES = ("Change", "Entries", "KeptValue", "Names", "Search", "Stats", "resolve_references")
 # The exception classes come from core's table of codes, so they are not listed here.
-_NAMES = [*_answers.__all__, *_baokit.__all__, *_errors.__all__, *_results.__all__, *_uris.__all__, *_LISTS, *_DATACLASSES, "resolve_references"]
+_NAMES = [*_answers.__all__, *_baokit.__all__, *_errors.__all__, *_results.__all__, *_uris.__all__, *_LAZY_NAMES]
 __all__ = sorted(name for name in _NAMES if name[0] != "_")
 
 
@@ -52,40 +65,3 @@ def _import_for_native_module():
         _token,
         _values,
     )
-
-
-TYPE_CHECKING = False  # As typing has it, which takes long to import.
-if TYPE_CHECKING:
-    from ._codes import *
-    from ._dataclasses import *
-    from ._keywords import *
-    from ._lists import *
-    from ._observer import *
-    from ._references import resolve_references as resolve_references
-    from ._settings import DpopSigner as DpopSigner
-    from ._settings import MetadataChange as MetadataChange
-    from ._settings import SecretsApiSettings as SecretsApiSettings
-    from ._steps import *
-else:
-
-    def __getattr__(name):
-        """What few programs need is loaded by the first that does."""
-        if name in _LISTS:
-            from . import _lists as module
-        elif name in _DATACLASSES:
-            from . import _dataclasses as module
-        elif name in ("DpopSigner", "MetadataChange", "SecretsApiSettings"):
-            from . import _settings as module
-        elif name == "Settings":
-            from . import _keywords as module
-        elif name == "RotationSteps":
-            from . import _steps as module
-        elif name == "resolve_references":
-            from . import _references as module
-        elif name in ("Observer", "Outcome", "Span"):
-            from . import _observer as module
-        elif name == "Code":
-            from . import _codes as module
-        else:
-            raise AttributeError(f"module 'baokit' has no attribute {name!r}")
-        return getattr(module, name)

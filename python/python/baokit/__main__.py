@@ -1,7 +1,5 @@
 """The `baokit` command, as a console script and as `python -m baokit`."""
 
-from __future__ import annotations
-
 import signal
 import sys
 

@@ -1,7 +1,5 @@
 """Looks through aliases, unions and nested classes in the type annotations of settings."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from types import UnionType
 from typing import Annotated, Any, Literal, Union, get_args, get_origin, get_type_hints

@@ -4,8 +4,6 @@ A plain property can't do this. It would hide a mixin's attribute, become the de
 by a subclass's class attribute. Each of these could leave a tenant's object with the process's client.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import inspect
 from typing import Any

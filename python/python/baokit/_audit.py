@@ -1,7 +1,5 @@
 """Delivers audit events to the logger `baokit.audit`. The application may configure logging at any time."""
 
-from __future__ import annotations
-
 import logging
 import sys
 from collections.abc import Iterator

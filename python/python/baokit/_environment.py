@@ -1,7 +1,5 @@
 """Finds out which variables configure a client by watching core read them, so that their precedence stays in core."""
 
-from __future__ import annotations
-
 import functools
 import hashlib
 import os

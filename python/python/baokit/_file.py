@@ -1,16 +1,11 @@
 """Calls methods of snapshot files on behalf of the extension module."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Callable
 
 from ._token import start
 
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    Method = Callable[..., object]
-    Reply = Callable[[object, str | None], None]
+type Method = Callable[..., object]
+type Reply = Callable[[object, str | None], None]
 
 
 def call(method: Method, arguments: tuple[object, ...], reply: Reply) -> None:

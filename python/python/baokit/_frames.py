@@ -3,15 +3,17 @@
 `traceback.clear_frames` can't be used: it also clears the application's frames.
 """
 
-from __future__ import annotations
+# Importing `inspect` is slow, and each process loads this module at exit.
+__lazy_modules__ = ["inspect"]
 
 import functools
+import inspect
 import sys
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
-from types import FrameType, FunctionType, MethodType
+from types import FrameType
 from typing import Any, cast
 
-# The same as `inspect.CO_COROUTINE`. Importing `inspect` is slow, and each process loads this module at exit.
+# The same as `inspect.CO_COROUTINE`, which would import `inspect` for plain functions too.
 _CO_COROUTINE = 0x80
 
 
@@ -22,7 +24,7 @@ def clears_frames[Function: Callable[..., Any]](function: Function) -> Function:
     baokit need it: public functions, hooks, the start of a task, and the functions that the native module calls.
     """
     if function.__code__.co_flags & _CO_COROUTINE:
-        return cast(Function, _CoroutineFunction(function))
+        return cast(Function, inspect.markcoroutinefunction(clears_frames(_hide_arguments(function))))
 
     @functools.wraps(function)
     def call(*args: object, **kwargs: object) -> object:
@@ -37,23 +39,14 @@ def clears_frames[Function: Callable[..., Any]](function: Function) -> Function:
     return cast(Function, call)
 
 
-class _CoroutineFunction:
-    """An `async def` function whose coroutines hold their arguments in a closure, where tracebacks don't show them.
+def _hide_arguments(function: Callable[..., Coroutine[Any, Any, object]]) -> Callable[..., object]:
+    """Wraps an `async def` function, so that its coroutines hold their arguments in a closure, which tracebacks don't show.
 
     A real `async def` wrapper can't do that: if its task is cancelled before it starts, none of its code runs.
     """
 
-    # Pass as a function, which `inspect` and `mock.create_autospec` check with isinstance().
-    __class__ = FunctionType  # type: ignore[assignment]
-
-    def __init__(self, function: Callable[..., Coroutine[Any, Any, object]]) -> None:
-        functools.update_wrapper(self, function)
-        # For the type checker. An annotation in the class's body would hide those of `function`.
-        self.__wrapped__ = function
-
-    @clears_frames
-    def __call__(self, /, *args: object, **kwargs: object) -> object:
-        function = self.__wrapped__
+    @functools.wraps(function)
+    def start(*args: object, **kwargs: object) -> object:
         # Reject wrong arguments now, as `async def` does: uvicorn tells an application from a factory by that. The coroutine
         # isn't kept, because it would warn that it was never awaited if the task is cancelled before it starts.
         function(*args, **kwargs).close()
@@ -62,19 +55,7 @@ class _CoroutineFunction:
         coroutine.__name__, coroutine.__qualname__ = function.__name__, function.__qualname__
         return coroutine
 
-    def __get__(self, instance: object, owner: type | None = None) -> object:
-        return self if instance is None else MethodType(self, instance)
-
-    def __getattr__(self, name: str) -> object:
-        """Supplies attributes such as `__code__`, by which `inspect` recognizes a coroutine function."""
-        return getattr(self.__wrapped__, name)
-
-    def __reduce__(self) -> str:
-        """Pickles and copies it by name, like a function."""
-        return self.__wrapped__.__qualname__
-
-    def __repr__(self) -> str:
-        return repr(self.__wrapped__)
+    return start
 
 
 async def _run(start: Callable[[], Awaitable[object]]) -> object:

@@ -1,7 +1,5 @@
 """Runs observers on gevent's thread. Its locks, which an observer may use, lose wakeups if another thread releases them."""
 
-from __future__ import annotations
-
 import sys
 from collections import deque
 from collections.abc import Callable

@@ -1,21 +1,15 @@
 """Fits hvac's arguments to a baokit client that supplies the nodes and the login."""
 
-from __future__ import annotations
-
 import os
 import secrets
-from typing import TYPE_CHECKING
 
 from hvac.constants.client import DEFAULT_URL, VAULT_CACERT, VAULT_CAPATH, VAULT_CLIENT_CERT, VAULT_CLIENT_KEY
 from hvac.exceptions import InvalidRequest
 from hvac.utils import get_token_from_env
+from requests import PreparedRequest
 
 from . import Client
-
-if TYPE_CHECKING:
-    from requests import PreparedRequest
-
-    from ._hvac_tls import Cert, Verify
+from ._hvac_tls import Cert, Verify
 
 # It is random and never sent, because an application may pass on a token that its own caller has chosen.
 CLIENT_TOKEN = f"baokit-placeholder-{secrets.token_hex(16)}"

@@ -1,20 +1,16 @@
 """Converts the TLS arguments of requests to baokit's settings, and rejects those that have no equivalent."""
 
-from __future__ import annotations
-
 import os
 import warnings
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 import requests
 from requests.adapters import HTTPAdapter
 
+from . import Client, Settings
 from ._baokit import _is_client_certificate
-
-if TYPE_CHECKING:
-    from . import Client, Settings
 
 type FilePath = str | bytes | os.PathLike[str] | os.PathLike[bytes]
 type Verify = bool | FilePath | None

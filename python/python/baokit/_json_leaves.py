@@ -3,8 +3,6 @@
 The model's JSON dump can't be written as a whole, because it has asterisks in place of each `SecretStr`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING
 
@@ -22,15 +20,10 @@ def with_json_leaves(model: BaseModel, dumped: object) -> object:
     """Converts the leaves of `dumped`, the model's Python dump. One without a JSON form stays, for the caller to reject."""
     if _is_writable(dumped):
         return dumped
-    from inspect import signature
-
     # Only the model's own dump applies its config and serializers, such as `ser_json_bytes`.
     try:
-        # Without `fallback`, which is new in pydantic 2.11, the dump fails if the model holds one of baokit's secrets.
-        if "fallback" in signature(model.model_dump).parameters:
-            as_json = model.model_dump(mode="json", warnings=False, fallback=lambda _: _UNKNOWN)
-        else:
-            as_json = model.model_dump(mode="json", warnings=False)
+        # Without `fallback`, the dump fails if the model holds one of baokit's secrets.
+        as_json = model.model_dump(mode="json", warnings=False, fallback=lambda _: _UNKNOWN)
     except (TypeError, ValueError):
         # pydantic's message may quote the value.
         return dumped

@@ -1,7 +1,5 @@
 """The keyword arguments of a client: core's settings, and the functions that only code can supply."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 
 from . import _settings

@@ -1,7 +1,5 @@
 """The results of list and search operations."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

@@ -1,16 +1,13 @@
 """Makes the extension module's classes look like Python classes to `inspect` and `unittest.mock`."""
 
-from __future__ import annotations
+__lazy_modules__ = ["inspect"]
 
+import inspect
 from functools import cached_property
 from operator import attrgetter
 from types import FunctionType, MethodDescriptorType, MethodType
 
 from . import _baokit
-
-TYPE_CHECKING = False  # Importing typing is slow.
-if TYPE_CHECKING:
-    from inspect import Signature
 
 
 def _template(*args: object, **kwargs: object) -> None:
@@ -45,10 +42,8 @@ class Method:
         return getattr(self._template, name)
 
     @property
-    def __signature__(self) -> Signature:
-        from inspect import signature
-
-        return signature(self._method)
+    def __signature__(self) -> inspect.Signature:
+        return inspect.signature(self._method)
 
 
 def _wrap_methods(cls: type, *coroutines: str) -> None:

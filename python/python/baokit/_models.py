@@ -1,7 +1,9 @@
 """Keeps the dump of a pydantic model or a dataclass from silently removing, resetting or missing stored keys."""
 
-from __future__ import annotations
+# Importing `logging` is slow, and each process loads this module at exit.
+__lazy_modules__ = ["logging"]
 
+import logging
 from collections.abc import Mapping
 from dataclasses import fields, is_dataclass
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -157,7 +159,7 @@ def _omit_all_nones(dumped: dict[str, Any], keys: set[str]) -> None:
 def _omit_renamed_computed_nones(model: BaseModel, dumped: dict[str, Any]) -> None:
     """Removes the `None`s of computed fields that a `model_serializer` has renamed or moved."""
     try:
-        # Unlike `exclude_computed_fields`, `round_trip` omits them in every version of pydantic 2.
+        # `round_trip` omits the computed fields.
         declared = model.model_dump(round_trip=True)
     except ValueError:
         # The serializer needs the computed fields, so its full dump is the only one.
@@ -232,9 +234,6 @@ def _alias_error(cls: type, field: str, advice: str) -> Exception:
 
 
 def _warn_of_alias(model: type[BaseModel], field: str) -> None:
-    # Imported late, because it is slow, and each process loads this module at exit.
-    import logging
-
     name = f"{model.__module__}.{model.__qualname__}"
     if name in _warned:
         return

@@ -1,7 +1,5 @@
 """The observer of `Client.observe`, and the spans that it receives."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Mapping
 from contextvars import Context

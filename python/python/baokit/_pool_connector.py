@@ -1,7 +1,5 @@
 """Opens and checks the connections of a pool as core decides, for one handle in one process. It depends on no driver."""
 
-from __future__ import annotations
-
 import os
 import threading
 import time

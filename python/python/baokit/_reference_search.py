@@ -1,7 +1,5 @@
 """Finds the references in settings, and warns about those that can't be replaced. Core classifies each string."""
 
-from __future__ import annotations
-
 import builtins
 import logging
 from collections import deque

@@ -1,7 +1,5 @@
 """Replaces the KV references in a settings dictionary or an environment with their values."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Callable, Iterable, MutableMapping

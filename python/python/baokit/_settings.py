@@ -1,16 +1,14 @@
 """Types of keyword arguments, for programs that pass them on: `def connect(**settings: Unpack[baokit.Settings])`."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from datetime import timedelta
 from os import PathLike
 from typing import TYPE_CHECKING, Any, Protocol, TypedDict
 
+from ._baokit import SecretValue
+
 if TYPE_CHECKING:
     from _typeshed import DataclassInstance
-
-    from ._baokit import SecretValue
 
 __all__ = ["DpopSigner", "MetadataChange", "SecretsApiSettings", "Settings"]
 

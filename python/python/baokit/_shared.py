@@ -1,7 +1,5 @@
 """What `baokit.crudservice` and `baokit.asgi` share: clients, so that a process logs in once, and used tokens."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import threading

@@ -1,15 +1,11 @@
 """Lets cleanup complete in a cancelled scope of anyio or trio, where every `await` would raise immediately."""
 
-from __future__ import annotations
-
 import sys
+from collections.abc import Coroutine
 from contextlib import nullcontext
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ._coroutine import running_trio
-
-if TYPE_CHECKING:
-    from collections.abc import Coroutine
 
 
 def shield[Result](cleanup: Coroutine[Any, Any, Result]) -> Coroutine[Any, Any, Result]:

@@ -1,7 +1,5 @@
 """Keeps baokit's modules available to a call from `__del__` during interpreter shutdown, when `import` no longer works."""
 
-from __future__ import annotations
-
 import weakref
 from collections.abc import Callable
 from importlib import import_module

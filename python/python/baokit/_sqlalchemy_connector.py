@@ -1,32 +1,25 @@
 """Applies the pool rules to a SQLAlchemy engine: its dialect, its asyncio form, and its idle connections."""
 
-from __future__ import annotations
-
 import asyncio
 import weakref
+from collections.abc import Callable
+from concurrent import futures
 from contextlib import ExitStack, suppress
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from sqlalchemy import util
+from sqlalchemy.engine import Engine
+from sqlalchemy.engine.interfaces import DBAPIConnection
 from sqlalchemy.exc import DisconnectionError
-from sqlalchemy.pool import QueuePool
+from sqlalchemy.pool import ConnectionPoolEntry, QueuePool
 from sqlalchemy.util.queue import Empty
 
 from . import AsyncKept, Kept
+from ._baokit import _Attempts, _Login
 from ._pool_connector import Connector, State
 
-if TYPE_CHECKING:
-    from collections.abc import Callable
-    from concurrent import futures
-
-    from sqlalchemy.engine import Engine
-    from sqlalchemy.engine.interfaces import DBAPIConnection
-    from sqlalchemy.pool import ConnectionPoolEntry
-
-    from ._baokit import _Attempts, _Login
-
-# An AsyncEngine runs its listeners in a greenlet, which can wait for a coroutine. SQLAlchemy 2.1 renamed the function.
-wait_for = getattr(util, "await_", None) or util.await_only
+# An AsyncEngine runs its listeners in a greenlet, which can wait for a coroutine.
+wait_for = util.await_
 
 # The key of a connection's `State` in its `info`.
 STATE = "baokit"

@@ -1,7 +1,5 @@
 """Calls the steps of `rotate_applied` whenever the rotation pauses for one."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import Awaitable, Callable, Iterator

@@ -1,7 +1,5 @@
 """The client for a single job."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterator
 from contextlib import contextmanager

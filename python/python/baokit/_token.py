@@ -1,7 +1,5 @@
 """Runs the callbacks that the application passes as `token`, `login`, `jwt` and `dpop_signer`."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

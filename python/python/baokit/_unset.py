@@ -1,7 +1,5 @@
 """Finds the fields of models and dataclasses that only have their default, which a patch must not write."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import fields, is_dataclass
 from typing import TYPE_CHECKING, Any, TypeGuard

@@ -1,7 +1,5 @@
 """Converts user-defined classes to JSON-compatible values."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import fields, is_dataclass
 

@@ -15,8 +15,6 @@ For libraries that create their own `hvac.Client`, call `install()` first.
 For traces and metrics, pass `on_client=baokit.opentelemetry.instrument` to `hvac.Client` or to `install`.
 """
 
-from __future__ import annotations
-
 import copy
 import functools
 import inspect

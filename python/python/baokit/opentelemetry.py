@@ -7,10 +7,7 @@
 For hvac, pass `on_client=instrument` along with `adapter=baokit.hvac.Adapter`.
 """
 
-from __future__ import annotations
-
 import weakref
-from typing import TYPE_CHECKING
 
 try:
     from opentelemetry import metrics, trace
@@ -22,9 +19,7 @@ except ModuleNotFoundError as error:
 
 from . import AsyncClient, Client, Stats, __version__, _metrics
 from ._frames import clears_frames
-
-if TYPE_CHECKING:
-    from ._observer import Outcome, Span
+from ._observer import Outcome, Span
 
 __all__ = ["instrument"]
 

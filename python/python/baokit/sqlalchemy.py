@@ -4,8 +4,6 @@
     use_credential(engine, client, "openbao+database://database/app")
 """
 
-from __future__ import annotations
-
 import atexit
 import os
 import threading
@@ -17,6 +15,7 @@ from typing import TYPE_CHECKING, Any, overload
 from sqlalchemy import event
 from sqlalchemy.engine import Dialect, Engine, ExceptionContext
 from sqlalchemy.engine.base import OptionEngine
+from sqlalchemy.engine.interfaces import DBAPIConnection
 from sqlalchemy.exc import DisconnectionError, MissingGreenlet
 from sqlalchemy.pool import ConnectionPoolEntry, Pool, PoolProxiedConnection, QueuePool
 
@@ -26,12 +25,12 @@ from ._pool_connector import DEFAULT_TIMEOUT, MIN_TIMEOUT, Requester
 from ._sqlalchemy_connector import STATE, EngineConnector, wait_for
 
 if TYPE_CHECKING:
-    from sqlalchemy.engine.interfaces import DBAPIConnection
-
     # Importing it needs greenlet.
     from sqlalchemy.ext.asyncio import AsyncEngine
 
-    _Source = Kept | AsyncKept | tuple[Client | AsyncClient, str]
+# An alias is evaluated lazily, so `inspect.signature` works without that import.
+type _AnyEngine = Engine | AsyncEngine
+type _Source = Kept | AsyncKept | tuple[Client | AsyncClient, str]
 
 __all__ = ["use_credential"]
 
@@ -43,11 +42,11 @@ _inherited_pools: list[Pool] = []
 
 
 @overload
-def use_credential(engine: Engine | AsyncEngine, kept: Kept | AsyncKept) -> None: ...
+def use_credential(engine: _AnyEngine, kept: Kept | AsyncKept) -> None: ...
 @overload
-def use_credential(engine: Engine | AsyncEngine, kept: Client | AsyncClient, uri: str) -> None: ...
+def use_credential(engine: _AnyEngine, kept: Client | AsyncClient, uri: str) -> None: ...
 @clears_frames
-def use_credential(engine: Engine | AsyncEngine, kept: Kept | AsyncKept | Client | AsyncClient, uri: str | None = None) -> None:
+def use_credential(engine: _AnyEngine, kept: Kept | AsyncKept | Client | AsyncClient, uri: str | None = None) -> None:
     """Makes `engine` log in with the `username` and `password` of a kept credential. Call it before the first connection.
 
     Pass a handle, or a client and a URI. With a client, each process obtains its own credential at its first connection,

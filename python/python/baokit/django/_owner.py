@@ -1,17 +1,11 @@
 """Runs SQL that creates database objects as the owner role, because PostgreSQL can't drop a user that owns one."""
 
-from __future__ import annotations
-
 import re
+from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
-from typing import TYPE_CHECKING
 
 from .._baokit import _classify
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from .._pool_connector import Connection
+from .._pool_connector import Connection
 
 # libpq's status of a session that is outside any transaction, and of one in a transaction that hasn't failed.
 IDLE, _IN_TRANSACTION = 0, 2

@@ -1,10 +1,9 @@
 """The client, credentials and pools of one process. A forked child gets its own."""
 
-from __future__ import annotations
-
 import atexit
 import os
 import threading
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -12,8 +11,6 @@ from .. import Client, Kept
 from .._pool_connector import Connection, Connector, LogIn, Requester, State
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from psycopg_pool import ConnectionPool
 
 _processes: dict[int, Process] = {}

@@ -1,11 +1,11 @@
 """Django's PostgreSQL backend, with the pool rules of `_pool_connector`. Django finds it by this module's name."""
 
-from __future__ import annotations
-
 import logging
 import os
 import time
+from collections.abc import Callable
 from functools import cached_property, partial
+from types import ModuleType, TracebackType
 from typing import TYPE_CHECKING, Any, cast
 
 from django.core.exceptions import ImproperlyConfigured
@@ -21,9 +21,6 @@ from .._pool_connector import DEFAULT_TIMEOUT, MIN_TIMEOUT, Connection, State, n
 from . import _owner, _process
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-    from types import ModuleType, TracebackType
-
     from psycopg_pool import ConnectionPool
 
 # Each failed checkout drains the pool, so the next one gets a new connection.
