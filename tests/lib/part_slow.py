@@ -42,6 +42,7 @@ LARGE_VALUES = {f"large-{number}": f"{number:02}" * 40_000 for number in range(5
 # Folders, by title. The command reads the secrets in the order of their names.
 EXPORTS = {
     "an export of 50 values of 80 KB at 1 Mbit/s": LARGE_VALUES,
+    "an export of 40 small values and 50 of 80 KB at 1 Mbit/s": {**{f"first-{n}": "small" for n in range(40)}, **LARGE_VALUES},
     "an export of a small value and 50 of 80 KB at 1 Mbit/s": {"first": "small", **LARGE_VALUES},
 }
 
@@ -94,6 +95,7 @@ class Goal(NamedTuple):
 
 
 # A liveness query may open a connection beside each request that waits for a handshake.
+FIRST_READS = {"the second read reuses the connection": Goal(trips=4, connections=2)}
 READ_MANY = {"a new client": Goal(trips=6, connections=32), "a connected client": Goal(trips=1, connections=0)}
 
 
@@ -126,6 +128,8 @@ def slow_links(part: Part) -> None:
 
         # These run alone, because other work would add trips.
         uris = server.store("distant", SMALL_VALUES)
+        for name in ("rust", "python"):
+            _check_trips(part, name, FIRST_READS, partial(server.first_reads, runners[name], uris))
         for name, reader in readers.items():
             _check_trips(part, f"{name}, read_many of 30", READ_MANY, partial(server.read_many, reader, uris))
 
@@ -247,6 +251,19 @@ class _Server:
             status, output = run([*command.command, "export", f"secret/{folder}/"], timeout=RUN_LIMIT, env=env, quiet=True)
         missing = [name for name, value in values.items() if f'"{value}"' not in output]
         return f"exit status {status}, {len(missing)} values missing\n{output[-1000:]}" if status != 0 or missing else ""
+
+    def first_reads(self, runner: Runner, values: dict[str, str]) -> list[Traffic]:
+        """Reads the first of the URIs twice in a new process, over the distant link."""
+        uri, value = next(iter(values.items()))
+        steps = self.folder / "first-reads.json"
+        steps.write_text(json.dumps([{"op": "read", "args": [uri]}] * 2))
+        meter = Meter()
+        with self.link(runner, Case(DISTANT_LINK), meter) as env:
+            status, output = run([*runner.command, "direct", steps], timeout=RUN_LIMIT, env=env, quiet=True)
+            traffic = meter.take()
+        if status != 0 or output.count(f'"{value}"') != 2:
+            raise CannotRun(f"the first two reads ended with status {status}\n{output[-1000:]}")
+        return [traffic]
 
     def read_many(self, reader: Runner, values: dict[str, str]) -> list[Traffic]:
         """Reads the URIs three times in a new process, over the distant link. Returns the first and the last traffic."""

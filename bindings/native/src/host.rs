@@ -140,7 +140,7 @@ impl NativeHost {
         require_runtime()?;
         let clients = self.clients()?;
         let (client, server_name) = clients
-            .for_node(request.node(), request.connect_timeout())
+            .for_request(request)
             .map_err(|error| Failure::new(FailureKind::BeforeSend, error.to_string()))?;
         let mut outgoing = to_reqwest(request, self.url(request)?, server_name)?;
         if let Some(Transfer::Upload(source)) = request.transfer() {

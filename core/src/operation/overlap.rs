@@ -65,20 +65,21 @@ impl<H: Host> Client<H> {
         if self.shared.platform.limits_connections { PLATFORM_LIMIT } else { MAX_WIDTH }
     }
 
-    /// Runs `tasks` concurrently, and returns their results in order. After a failure it starts no more, but waits for
-    /// those in flight. It is public for the `baokit` command, and isn't part of the stable API.
+    /// Runs `tasks`, at most `max_width` at a time, and returns their results in order. After a failure it starts no
+    /// more, but waits for those in flight. It is public for the `baokit` command, and isn't part of the stable API.
     #[doc(hidden)]
     pub async fn run_batch<T, E>(
         &self,
         tasks: impl Iterator<Item = impl Future<Output = Result<T, E>>>,
+        max_width: usize,
     ) -> Vec<Result<T, E>> {
         let mut tasks = Overlap::new(tasks);
         let mut has_failed = false;
         loop {
             let limit = match (has_failed, tasks.finished() < FIRST_TASKS) {
                 (true, _) => 0,
-                (false, true) => FIRST_TASKS,
-                (false, false) => MAX_WIDTH,
+                (false, true) => FIRST_TASKS.min(max_width),
+                (false, false) => max_width,
             };
             match tasks.next(|| self.width(Limits::DEFAULT).min(limit)).await {
                 Some(result) => has_failed |= result.is_err(),

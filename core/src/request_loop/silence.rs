@@ -9,14 +9,27 @@ use super::timer::Timer;
 use super::{CallState, Phase};
 use crate::call::status::{self, NodeReport};
 use crate::host::Platform;
-use crate::http::{QUERY_CONNECT_TIMEOUT, Request, Response};
+use crate::http::{Request, Response};
 use crate::session::Session;
 use crate::session::liveness::{Query, Status};
 use crate::session::nodes::NodeId;
-use crate::timeouts::silence::QUERY_DELAY;
+use crate::timeouts::silence::{QUERY_CONNECT_TIMEOUT, QUERY_DELAY};
 
 /// How late a timer may fire in a process that wasn't frozen.
 const TIMER_TOLERANCE: Duration = Duration::from_secs(1);
+
+/// Lets hosts, proxies and test servers distinguish liveness queries from the application's own requests.
+const QUERY_HEADER: (&str, &str) = ("x-requested-with", "baokit-liveness");
+
+impl Request {
+    /// Returns `true` for a query that checks whether a slow server is alive. It is public for the native host, and
+    /// isn't part of the stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_liveness_query(&self) -> bool {
+        self.headers().iter().any(|header| (header.name(), header.expose()) == QUERY_HEADER)
+    }
+}
 
 /// The next step while an attempt is unanswered.
 #[derive(Debug)]
@@ -118,9 +131,8 @@ impl RetryingRequest {
             return Err(Duration::MAX);
         };
         let query = liveness.begin_query(now, self.attempt.routing.may_fall_back())?;
-        // The header lets proxies and test servers distinguish these queries from the application's own.
-        let mut request =
-            status::leader_request(origin, &session.headers).with_header("x-requested-with", "baokit-liveness");
+        let (name, value) = QUERY_HEADER;
+        let mut request = status::leader_request(origin, &session.headers).with_header(name, value);
         request.closes = query.closes_connection;
         request.connect_timeout = self.attempt.limits.connect.max(QUERY_CONNECT_TIMEOUT);
         Ok(SilenceStep::Query(LivenessQuery { node, query }, request))

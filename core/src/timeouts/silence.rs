@@ -17,6 +17,9 @@ pub(crate) const STANDBY_SEARCH_INTERVAL: Duration = Duration::from_millis(60);
 /// The time limit of a query. A server whose processors are overloaded can take 3 s.
 pub(crate) const QUERY_TIMEOUT: Duration = ATTEMPT_TIMEOUT;
 
+/// The lowest connect limit of a query. At such an overloaded server, the TLS handshake takes most of the time.
+pub(crate) const QUERY_CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// How long an attempt with a short limit waits for the first query. A node that hangs costs this much time.
 pub(crate) const FIRST_QUERY_WAIT: Duration = Duration::from_millis(2500);
 

@@ -190,7 +190,7 @@ fn batch_of_the_command_widens_after_sixteen_results() {
     let (world, client) = world.with_status(leader_status).and_client(1);
     read_many(&world, &client, 1);
     let uris = uris(100);
-    let results = world.run(client.run_batch(uris.iter().map(|uri| client.read(uri))));
+    let results = world.run(client.run_batch(uris.iter().map(|uri| client.read(uri)), usize::MAX));
     assert_eq!((results.iter().flatten().count(), take_trips(&world)), (100, vec![16, 1, 49, 1, 33]));
 }
 
@@ -203,7 +203,7 @@ fn batch_of_the_command_starts_nothing_after_a_failure_and_keeps_its_order() {
     let (world, client) = world.and_client(1);
     read_many(&world, &client, 1);
     let uris = uris(100);
-    let results = world.run(client.run_batch(uris.iter().map(|uri| client.read(uri))));
+    let results = world.run(client.run_batch(uris.iter().map(|uri| client.read(uri)), usize::MAX));
     let versions: Vec<_> = results.iter().map(|result| result.as_ref().map_or(0, |secret| secret.version())).collect();
     assert_eq!(versions, [1, 2, 3, 0, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16]);
 }

@@ -24,13 +24,13 @@ const ATTEMPTS: usize = 3;
 
 #[test]
 fn export_takes_few_trips() {
-    let output = assert_trips(8, |real| real.command(&["export", "secret/app/"]));
+    let output = assert_trips(9, |real| real.command(&["export", "secret/app/"]));
     assert_eq!(output.matches("/config").count(), 100);
 }
 
 #[test]
 fn run_from_takes_few_trips() {
-    let output = assert_trips(8, |real| real.command(&["run", "--from", "secret/app/", "env"]));
+    let output = assert_trips(9, |real| real.command(&["run", "--from", "secret/app/", "env"]));
     assert_eq!(output.matches("_CONFIG_PASSWORD=").count(), 100);
 }
 
