@@ -126,7 +126,7 @@ impl Rule {
     }
 
     /// Returns `true` if the rule matches `path` itself.
-    fn matches(&self, path: &str) -> bool {
+    pub fn matches(&self, path: &str) -> bool {
         let extra_segments = path.split('/').count().checked_sub(self.path.split('/').count());
         self.reaches(path) && extra_segments.is_some_and(|count| count == 0 || self.stem().is_some())
     }
@@ -138,6 +138,11 @@ impl Rule {
     /// Returns `true` if the rule's control group requires an approval for `capability`.
     pub fn controls(&self, capability: &str) -> bool {
         self.controlled.iter().any(|it| it == capability || it == ALL_CAPABILITIES)
+    }
+
+    /// Returns the rule without white space at the end of its path.
+    pub fn trimmed(&self) -> Self {
+        Self { path: self.path.trim_end().to_owned(), ..self.clone() }
     }
 
     pub fn denies(&self) -> bool {

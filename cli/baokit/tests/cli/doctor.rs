@@ -80,7 +80,7 @@ fn following_doctor_repairs_rules_that_match_no_secret() {
     let deny = |path: &str| format!("path \"{path}\" {{ capabilities = [\"deny\"] }}\n");
     for (granted, denied, codes) in [
         ("secret/shop/*", "secret/shop/admin", ["POLICY_GRANTS_NOTHING", "POLICY_DENIES_NOTHING"]),
-        ("secret/data/shop/* ", "secret/shop/adm* ", ["POLICY_LITERAL_STAR"; 2]),
+        ("secret/data/shop/* ", "secret/shop/adm* ", ["POLICY_PATH_LITERAL"; 2]),
     ] {
         set_policy(&(grant("secret/data/shop/*") + &deny(denied)));
         assert!(may_read("data/shop/admin"), "{denied} denies nothing");
@@ -103,10 +103,15 @@ fn following_doctor_repairs_rules_that_match_no_secret() {
         // The grant takes precedence over these.
         ("secret/+/shop/admin", &["POLICY_DENIES_NOTHING"]),
         ("secret/data/*", &["POLICY_DENIES_NOTHING"]),
-        ("secret/data/*/admin", &["POLICY_DENIES_NOTHING", "POLICY_LITERAL_STAR"]),
+        ("secret/data/*/admin", &["POLICY_DENIES_NOTHING", "POLICY_PATH_LITERAL"]),
     ] {
         set_policy(&(grant("secret/data/shop/*") + &deny("secret/shop/admin") + &deny(twin)));
         assert_eq!(may_read("data/shop/admin"), !codes.is_empty(), "{twin}");
         assert_eq!(Vec::from_iter(suggestions(&real).into_iter().map(|(code, _)| code)), codes, "{twin}");
+
+        // The twin must also work after a grant has been corrected.
+        set_policy(&(grant("secret/shop/*") + &deny("secret/shop/admin") + &deny(twin)));
+        let is_reported = suggestions(&real).iter().any(|(code, _)| code == "POLICY_DENIES_NOTHING");
+        assert_eq!(is_reported, !codes.is_empty(), "{twin}");
     }
 }

@@ -6,7 +6,7 @@ use crate::doctor::policy::{self, Rule};
 use crate::doctor::{Finding, Severity, shell_quote};
 
 /// The path prefixes that KVv2 serves under its mount.
-const KV2: [&str; 8] = ["data", "metadata", "delete", "undelete", "destroy", "subkeys", "detailed-metadata", "config"];
+const KV2: [&str; 7] = ["data", "metadata", "delete", "undelete", "destroy", "subkeys", "detailed-metadata"];
 
 /// What is wrong with a rule.
 struct Problem {
@@ -27,10 +27,11 @@ pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
     let mut found = Vec::new();
     for (name, text) in &facts.policies {
         let rules = policy::parse(text).unwrap_or_default();
+        let corrected = with_corrected_grants(&rules, facts);
         for rule in rules.iter().filter(|rule| !rule.capabilities.is_empty()) {
-            let problem = literal_star(rule, facts)
+            let problem = literal_character(rule, facts)
                 .or_else(|| excess(rule, facts))
-                .or_else(|| missing_prefix(rule, &rules, facts))
+                .or_else(|| missing_prefix(rule, &corrected, facts))
                 .or_else(|| missing_mount(rule, facts));
             if let Some(Problem { check, what, fix }) = problem {
                 let fix = format!("{fix}\nthen: bao policy write {} FILE", shell_quote(name));
@@ -41,13 +42,26 @@ pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
     found
 }
 
-/// Reports a `*` that isn't the last character of the path, and so isn't a wildcard.
-fn literal_star(rule: &Rule, facts: &Facts) -> Option<Problem> {
-    if !rule.stem().unwrap_or(&rule.path).contains('*') {
+/// Returns `rules` with the grants that doctor suggests for them, which may take precedence over a denial.
+fn with_corrected_grants(rules: &[Rule], facts: &Facts) -> Vec<Rule> {
+    let correct = |rule: &Rule| {
+        let rule = rule.trimmed();
+        match outside_kv2_endpoints(&rule, facts).filter(|_| !rule.denies()) {
+            Some((mount, below)) => Rule { path: format!("{mount}data/{}", below.path), ..rule },
+            None => rule,
+        }
+    };
+    rules.iter().map(correct).collect()
+}
+
+/// Reports a `*` that isn't the last character of the path, and so isn't a wildcard. Also reports a space at its end.
+fn literal_character(rule: &Rule, facts: &Facts) -> Option<Problem> {
+    let meant = rule.trimmed();
+    let has_inner_star = meant.stem().unwrap_or(&meant.path).contains('*');
+    if !has_inner_star && meant.path == rule.path {
         return None;
     }
-    let meant = Rule { path: rule.path.trim_end().to_owned(), ..rule.clone() };
-    let fix = if meant.stem().unwrap_or(&meant.path).contains('*') {
+    let fix = if has_inner_star {
         // A rule with + can't be suggested: a denial may lose to another rule, and the * may also stand for data/.
         "write a rule for each name, or + for any one segment, as in secret/data/+/db\n\
          if two rules match a path, only the one whose first + or * comes later applies, even if the other denies it"
@@ -57,7 +71,8 @@ fn literal_star(rule: &Rule, facts: &Facts) -> Option<Problem> {
     } else {
         hcl(&meant.path, &meant.capabilities)
     };
-    Some(Problem::new(POLICY_LITERAL_STAR, "has a * that isn't last in", fix))
+    let what = if has_inner_star { "has a * that isn't last in" } else { "has white space at the end of" };
+    Some(Problem::new(POLICY_PATH_LITERAL, what, fix))
 }
 
 /// Reports a rule that grants far more than an application needs.
@@ -109,7 +124,8 @@ fn outside_kv2_endpoints<'a>(rule: &Rule, facts: &'a Facts) -> Option<(&'a str, 
     let mut first = None;
     for (mount, engine) in &facts.mounts {
         let Some(below) = rule.below(mount) else { continue };
-        if !engine.is_kv2() || KV2.iter().any(|endpoint| below.reaches(endpoint)) {
+        // `config` has nothing below it, so `config/*` is meant for a folder.
+        if !engine.is_kv2() || below.matches("config") || KV2.iter().any(|endpoint| below.reaches(endpoint)) {
             return None;
         }
         first.get_or_insert((mount.as_str(), below));
