@@ -1,41 +1,83 @@
 //! Decides which values of settings and variables stop an application's start. It is public for the bindings and the
 //! `baokit` command, and isn't part of the stable API.
 
-use super::{Kind, classify, find_broken, is_one_word, split_scheme};
+use super::mistake::find_broken;
+use super::{Kind, classify, is_one_word, split_scheme};
 use crate::error::{Code, Error, Result};
 
+/// How sure it is that a value is meant for baokit.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Certainty {
+    /// It may be ordinary text, such as a commit's title that mentions a URI.
+    Possible,
+    /// It is a reference with white space in its key or path, unless it is a stranger's text.
+    Spaced,
+    /// It is one word that starts with one of baokit's schemes, has a placeholder, or is a broken reference.
+    Certain,
+}
+
+/// Classifies the value of a setting or a variable. A broken reference takes precedence over a placeholder.
+#[doc(hidden)]
+#[must_use]
+pub fn examine(value: &str) -> (Kind<'_>, Certainty) {
+    if let Some(broken) = find_broken(value) {
+        return (Kind::Mistake(broken), Certainty::Certain);
+    }
+    let kind = classify(value);
+    let certainty = match &kind {
+        Kind::Reference(reference) => certainty_of(reference.uri),
+        Kind::Placeholder if is_one_word(value) => Certainty::Certain,
+        _ => Certainty::Possible,
+    };
+    (kind, certainty)
+}
+
+fn certainty_of(uri: &str) -> Certainty {
+    // Docker's env files keep a comment after the value.
+    let uri = uri.split_once(" #").map_or(uri, |(uri, _)| uri).trim_start();
+    let has_key = uri.contains('#');
+    // The colon may be all that is missing, as in `openbao+kv2//secret/db#user`.
+    let has_scheme = split_scheme(uri).is_some() || (uri.contains("//") && has_key);
+    let ends_in_filter = uri.rsplit_once('|').is_some_and(|(_, name)| is_one_word(name));
+    match is_one_word(uri) {
+        true if has_scheme => Certainty::Certain,
+        false if has_key || ends_in_filter => Certainty::Spaced,
+        _ => Certainty::Possible,
+    }
+}
+
 /// Classifies a value for the libraries' resolvers. `is_variable` means that it is in the process's own environment,
-/// where it is [`Kind::Text`] unless it [evidently](is_evident) refers to a secret.
+/// where a possible reference is [`Kind::Text`].
 ///
 /// # Errors
 /// [`Code::InvalidUri`] for a broken reference, for a placeholder, and for a variable that would get a whole secret.
 #[doc(hidden)]
 pub fn classify_setting(value: &str, is_variable: bool) -> Result<Kind<'_>> {
-    reject_white_space(value)?;
-    match classify(value) {
-        Kind::Reference(_) | Kind::Placeholder if is_variable && !is_evident(value) => Ok(Kind::Text),
-        Kind::Reference(reference) if is_variable && !reference.uri.contains('#') && reference.issuer().is_none() => {
+    let invalid = || Error::new(Code::InvalidUri);
+    match examine(value) {
+        (_, Certainty::Spaced) => Err(invalid()
+            .because("the reference contains white space")
+            .with_advice("write %20 for a space, or if it is meant as text, list the key in literal")),
+        (Kind::Reference(_) | Kind::Placeholder, Certainty::Possible) if is_variable => Ok(Kind::Text),
+        (Kind::Reference(reference), _)
+            if is_variable && !reference.uri.contains('#') && reference.issuer().is_none() =>
+        {
             let advice =
                 "add it, and quote the value in an env file; or resolve the whole secret outside the environment";
             Err(missing_key_error().with_advice(advice))
         }
-        Kind::Placeholder => {
-            let error = Error::new(Code::InvalidUri).because("the value has a placeholder");
-            Err(error.with_advice("fill it with `baokit run`, or list the key in literal"))
+        (Kind::Placeholder, _) => Err(invalid()
+            .because("the value has a placeholder")
+            .with_advice("fill it with `baokit run`, or list the key in literal")),
+        // The usual advice, to add braces, would only lead to the error above.
+        (Kind::Mistake(broken), Certainty::Certain) if broken.is_bare => Err(invalid()
+            .because("the value has a reference inside other text")
+            .with_advice("build it after resolving, or if it is meant as text, list the key in literal")),
+        (Kind::Mistake(broken), Certainty::Certain) => {
+            Err(invalid().because(broken.describe()).with_advice("if it is meant as text, list the key in literal"))
         }
-        kind @ Kind::Mistake(_) => match find_broken(value) {
-            // The usual advice, to add braces, would only lead to the error above.
-            Some(broken) if broken.is_bare => {
-                let error = Error::new(Code::InvalidUri).because("the value has a reference inside other text");
-                Err(error.with_advice("build it after resolving, or if it is meant as text, list the key in literal"))
-            }
-            Some(broken) => {
-                let error = Error::new(Code::InvalidUri).because(broken.describe());
-                Err(error.with_advice("if it is meant as text, list the key in literal"))
-            }
-            None => Ok(kind),
-        },
-        kind => Ok(kind),
+        (kind, _) => Ok(kind),
     }
 }
 
@@ -46,52 +88,13 @@ pub fn classify_setting(value: &str, is_variable: bool) -> Result<Kind<'_>> {
 /// use the URI as its key.
 #[doc(hidden)]
 pub fn reject_encoded(text: &str) -> Result<()> {
-    reject_white_space(text)?;
-    if is_evident(text) {
+    if examine(text).1 != Certainty::Possible {
         let error = Error::new(Code::InvalidUri).because("the value has a reference that was converted to bytes");
         return Err(
             error.with_advice("convert it after resolving, or if it is meant as a URI, list the key in literal")
         );
     }
     Ok(())
-}
-
-/// Returns `true` if a variable can't be ordinary text: it is one word that starts with one of baokit's schemes, has a
-/// placeholder, or is a broken reference.
-#[doc(hidden)]
-#[must_use]
-pub fn is_evident(value: &str) -> bool {
-    match classify(value) {
-        Kind::Reference(reference) => {
-            let uri = without_comment(reference.uri);
-            let lacks_only_colon = uri.contains("//") && uri.contains('#');
-            is_one_word(uri) && (split_scheme(uri).is_some() || lacks_only_colon)
-        }
-        Kind::Placeholder => is_one_word(value),
-        Kind::Mistake(_) => find_broken(value).is_some(),
-        Kind::Text => false,
-    }
-}
-
-/// Checks a value that the application's owner has written.
-///
-/// # Errors
-/// [`Code::InvalidUri`] if it is a reference with a key, and has white space in that key or in its path. If it counted as
-/// text, the application would use the URI as its secret.
-#[doc(hidden)]
-pub fn reject_white_space(value: &str) -> Result<()> {
-    let Kind::Reference(reference) = classify(value) else { return Ok(()) };
-    let uri = without_comment(reference.uri);
-    if uri.contains('#') && !is_one_word(uri) {
-        let error = Error::new(Code::InvalidUri).because("the reference contains white space");
-        return Err(error.with_advice("write %20 for a space, or if it is meant as text, list the key in literal"));
-    }
-    Ok(())
-}
-
-/// Removes a comment after a URI, which Docker's env files keep.
-fn without_comment(uri: &str) -> &str {
-    uri.split_once(" #").map_or(uri, |(uri, _)| uri).trim_start()
 }
 
 /// Returns the error for a variable whose reference lacks a key, without advice. Many loaders of env files take an

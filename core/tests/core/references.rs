@@ -3,10 +3,18 @@
 #![allow(clippy::panic)]
 
 use baokit_core::reference::{
-    Kind, Reference, classify, find_broken, find_broken_placeholder, find_mistake, is_evident, is_own_setting,
+    Certainty, Kind, Mistake, Reference, classify, examine, find_broken_placeholder, find_mistake, is_own_setting,
 };
 
 const URI: &str = "openbao+kv2://secret/app#key";
+
+/// Returns the mistake that makes `value` a broken reference.
+fn find_broken(value: &str) -> Option<Mistake> {
+    match examine(value) {
+        (Kind::Mistake(mistake), Certainty::Certain) => Some(mistake),
+        _ => None,
+    }
+}
 
 #[test]
 fn reference_is_recognised_even_if_its_uri_is_invalid() {
@@ -87,7 +95,7 @@ fn whitespace_counts_only_outside_placeholders_and_filters() {
         ("{{ URI }} {{ URI }}", false),
         ("a:{{ URI }}\nb", false),
     ] {
-        assert_eq!(is_evident(&text.replace("URI", URI)), is_one_word, "{text}");
+        assert_eq!(examine(&text.replace("URI", URI)).1 == Certainty::Certain, is_one_word, "{text}");
     }
 }
 

@@ -1,7 +1,7 @@
 //! Finds variables that are valid, but probably not what the user meant.
 
 use baokit::Code;
-use baokit::reference::{Kind, classify, find_missing_scheme, is_evident, is_own_setting};
+use baokit::reference::{Certainty, Kind, classify, examine, find_missing_scheme, is_own_setting};
 
 use super::template::warn_about_variable;
 use super::treatment::Treatment;
@@ -33,7 +33,7 @@ pub fn reject_reference(name: &str, value: &str, origin: &str) -> Result<()> {
     let message = format!(
         "{origin} holds a reference, which --from doesn't resolve: move it to an env file, or add --literal {name}"
     );
-    if is_evident(value) {
+    if examine(value).1 == Certainty::Certain {
         return Err(Error::usage(format!("{}: {message}", Code::InvalidUri)));
     }
     log::warn!(target: ONCE, "{message}");

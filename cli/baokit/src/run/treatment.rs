@@ -6,7 +6,8 @@
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 
-use baokit::reference::{Kind, classify, find_broken, is_evident, is_own_setting, reject_white_space};
+use baokit::Code;
+use baokit::reference::{Certainty, Kind, examine, is_own_setting};
 
 use super::outputs::Output;
 use super::template::{self, Content, verbatim};
@@ -35,8 +36,10 @@ impl Treatment {
 
     /// Returns `true` if an inherited variable is either resolved or stops the start.
     pub fn refers_to_secret(&self, name: &str, value: &str) -> bool {
-        let has_reference = || matches!(classify(value), Kind::Reference(_) | Kind::Placeholder);
-        !self.is_literal(name) && (is_evident(value) || (self.rendered.contains(&identity(name)) && has_reference()))
+        let (kind, certainty) = examine(value);
+        let is_rendered =
+            self.rendered.contains(&identity(name)) && matches!(kind, Kind::Reference(_) | Kind::Placeholder);
+        !self.is_literal(name) && (certainty == Certainty::Certain || is_rendered)
     }
 
     /// Removes the inherited variables that refer to secrets, and returns them. Skips those that an env file has set.
@@ -49,17 +52,20 @@ impl Treatment {
         let mut unnamed = Vec::new();
         let inherited = environment.iter().filter_map(|(name, value)| Some((name.to_str()?, value.to_str()?)));
         for (name, value) in inherited.filter(|(name, _)| !is_assigned(name) && !self.is_literal(name)) {
-            if self.renders_all {
-                let advice = "write %20 for a space, or if it is meant as text, add --literal NAME";
-                reject_white_space(value).map_err(|error| Error::from(error.with_advice(advice)).context(name))?;
-            }
-            if self.rendered.contains(&identity(name)) || (self.renders_all && is_evident(value)) {
+            let (kind, certainty) = examine(value);
+            if self.rendered.contains(&identity(name)) || (self.renders_all && certainty == Certainty::Certain) {
                 let content = Content::of_variable(value, name, &mut verbatim(value))?;
                 outputs.extend(content.as_literal().is_none().then(|| (name.to_owned(), content)));
-            } else if is_evident(value) {
-                unnamed.push(unnamed_error(name, value));
+            } else if self.renders_all && certainty == Certainty::Spaced {
+                let advice = format!("write %20 for a space, or if it is meant as text, add --literal {name}");
+                return Err(Error::usage(format!(
+                    "{name}: {}: the reference contains white space: {advice}",
+                    Code::InvalidUri
+                )));
+            } else if certainty == Certainty::Certain {
+                unnamed.push(unnamed_error(name, kind));
             } else {
-                warn_if_meant_as_reference(name, value);
+                warn_if_meant_as_reference(name, value, kind);
             }
         }
         if let Some(error) = unnamed.into_iter().reduce(Error::and) {
@@ -70,16 +76,16 @@ impl Treatment {
     }
 }
 
-fn unnamed_error(name: &str, value: &str) -> Error {
+fn unnamed_error(name: &str, kind: Kind<'_>) -> Error {
     let choice = format!("add --render {name} if you wrote the value, or --literal {name} if not");
-    match find_broken(value) {
-        Some(broken) => template::broken_error(&broken, &format!("; then {choice}")).context(name),
-        None => Error::usage(format!("{name} is inherited, and refers to a secret: {choice}")),
+    match kind {
+        Kind::Mistake(broken) => template::broken_error(&broken, &format!("; then {choice}")).context(name),
+        _ => Error::usage(format!("{name} is inherited, and refers to a secret: {choice}")),
     }
 }
 
-fn warn_if_meant_as_reference(name: &str, value: &str) {
-    match classify(value) {
+fn warn_if_meant_as_reference(name: &str, value: &str, kind: Kind<'_>) {
+    match kind {
         // A branch may be named `openbao+traefik`.
         Kind::Reference(_) if !value.contains('/') => {}
         Kind::Reference(_) | Kind::Placeholder => {

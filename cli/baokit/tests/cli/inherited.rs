@@ -43,10 +43,14 @@ fn error_names_every_unnamed_variable() {
 #[test]
 fn render_all_refuses_a_reference_with_white_space() {
     let fixture = Fixture::new();
-    for value in ["openbao+kv2://secret/db#api key", "optional:openbao+kv2://secret/my db#key | json"] {
+    for value in [
+        "openbao+kv2://secret/db#api key",
+        "optional:openbao+kv2://secret/my db#key",
+        "openbao+kv2://secret/my db | json",
+    ] {
         let run =
             |flags: &[&str]| fixture.command(&["run"]).args(flags).args(["printenv", "A"]).env("A", value).finish();
-        assert!(run(&["--render-all"]).failure(2, "%20").contains("--literal NAME"));
+        assert!(run(&["--render-all"]).failure(2, "%20").contains("--literal A"));
         assert_eq!(run(&["--render-all", "--literal=A"]).quiet().trim(), value);
         // Without the flag, the value may be a stranger's text, which must not stop the start.
         assert_eq!(run(&[]).warning("A keeps its reference").trim(), value);
