@@ -40,6 +40,8 @@ mod origin;
 pub mod parse;
 mod proxy;
 #[doc(hidden)]
+pub mod realm;
+#[doc(hidden)]
 pub mod table;
 mod warning;
 

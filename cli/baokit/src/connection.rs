@@ -3,6 +3,7 @@
 mod bao_login;
 pub mod conflict;
 mod destination;
+pub mod foreign;
 pub mod mounts;
 mod own_login;
 mod replacement;
@@ -28,8 +29,6 @@ pub use target::Target;
 /// The variable with the access token for a Secrets API.
 pub const ACCESS_TOKEN: &str = "BAOKIT_ACCESS_TOKEN";
 pub const SECRETS_API: &str = "BAOKIT_SECRETS_API";
-/// The prefixes of all providers' variables.
-pub const PREFIXES: [&str; 4] = ["OPENBAO", "BAO", "HASHICORP", "VAULT"];
 
 /// The address that `bao` uses if none is set.
 pub const DEFAULT_ADDRESS: &str = "https://127.0.0.1:8200";

@@ -30,6 +30,11 @@ impl Environment {
         self.get(name).filter(|value| !value.is_empty()).map(|value| value.to_string_lossy().into_owned())
     }
 
+    /// Returns a function that looks up a variable like [`Self::text`], but also finds an empty one.
+    pub fn lookup(&self) -> impl Fn(&str) -> Option<String> {
+        |name| self.get(name).map(|value| value.to_string_lossy().into_owned())
+    }
+
     /// Returns a variable unless it is unset or empty.
     pub fn path(&self, name: &str) -> Option<PathBuf> {
         self.get(name).filter(|value| !value.is_empty()).map(PathBuf::from)

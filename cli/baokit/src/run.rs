@@ -31,7 +31,9 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::connection::{Connection, Inherited, Options, mounts};
+use baokit::Provider;
+
+use crate::connection::{Connection, Inherited, Options, SECRETS_API, foreign, mounts};
 use crate::environment::Environment;
 use crate::error::{Error, Result};
 use delivery::{Layout, Naming};
@@ -115,7 +117,7 @@ pub async fn execute(arguments: Arguments, options: &mut Options, mut environmen
     // An env file doesn't get to claim that this is GitHub Actions.
     let masks = arguments.mask.then(|| Masks::new(&environment)).transpose()?;
     let inherited = Inherited::of(&environment);
-    let Loaded { outputs, expanded, file_names } = arguments.layers.load(&mut environment)?;
+    let Loaded { outputs, expanded, mut file_names } = arguments.layers.load(&mut environment)?;
     let mut wanted = References::new();
     for output in &outputs {
         for reference in output.references() {
@@ -134,17 +136,24 @@ pub async fn execute(arguments: Arguments, options: &mut Options, mut environmen
 
     options.follows_login = can_change;
     let uris: Vec<_> = wanted.keys().map(|reference| reference.as_given()).collect();
-    file_names.replace_inherited(&mut environment, inherited.environment(), mounts::provider(&uris)?);
+    let provider = mounts::provider(&uris)?;
+    let connects = !uris.is_empty() || options.dev || arguments.pass_token;
+    let is_direct = !options.dev && options.secrets_api.is_none() && !file_names.names(SECRETS_API);
+    let mut for_application = Environment::default();
+    if connects && is_direct && provider == Provider::OpenBao {
+        for_application = foreign::set_aside(&mut file_names, &mut environment, inherited.environment())?;
+    }
+    file_names.replace_inherited(&mut environment, inherited.environment(), provider);
     options.inherited = Some(inherited);
     let mut waiting = None;
-    let connection = match uris.is_empty() && !options.dev && !arguments.pass_token {
-        true => None,
-        false => {
-            let connection = options.open_for(&environment, &uris)?;
-            waiting = (!options.dev).then(|| Waiting::start(&connection.client));
-            Some(options.prepare(connection, &uris).await?)
-        }
+    let connection = if connects {
+        let connection = options.open_for(&environment, &uris)?;
+        waiting = (!options.dev).then(|| Waiting::start(&connection.client));
+        Some(options.prepare(connection, &uris).await?)
+    } else {
+        None
     };
+    for_application.iter().for_each(|(name, value)| environment.set(name, value));
     let token =
         connection.as_ref().filter(|_| arguments.pass_token).map(|it| PassedToken::of(&it.client)).transpose()?;
     match &connection {

@@ -7,6 +7,7 @@ use secrecy::ExposeSecret;
 
 use super::login::LoginSettings;
 use super::lookup::RawSetting;
+use super::realm::Realm;
 use super::table::{SETTINGS, Setting};
 use super::{CacheConfig, ClientCertificate, MAX_NODES, Origin, Pem, Settings, Values, Warning, WarningCode, parse};
 use crate::error::{Cause, Code, Error, Result};
@@ -363,8 +364,8 @@ impl Draft {
 /// with this prefix.
 pub(super) fn variable_prefix(provider: Provider) -> Result<&'static str> {
     match provider {
-        Provider::OpenBao => Ok("OPENBAO"),
-        Provider::HashiCorp => Ok("HASHICORP"),
+        Provider::OpenBao => Ok(Realm::OpenBao.prefix()),
+        Provider::HashiCorp => Ok(Realm::HashiCorp.prefix()),
         Provider::Yaml => {
             let error = Error::new(Code::UnsupportedEngine).about(provider.as_str());
             Err(error.because("this provider is a file, and a client needs a server").with_advice(PROVIDER_ADVICE))

@@ -7,13 +7,11 @@ use secrecy::SecretString;
 use zeroize::Zeroizing;
 
 use super::draft::{Draft, invalid, variable_prefix};
+use super::realm::{Lookup, Realm, Source};
 use super::table::{Kind, SETTINGS, Setting};
-use super::{Origin, Pem, parse};
+use super::{Pem, parse};
 use crate::error::{Code, Error, Result};
 use crate::uri::Provider;
-
-/// Maps a variable name to its value.
-type Lookup<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 /// An unparsed value and the variable or parameter that it came from. The value is zeroized, since it may be a token.
 #[derive(Clone)]
@@ -74,9 +72,7 @@ impl fmt::Debug for RawSetting {
 /// The environment variables of one provider.
 pub(super) struct Variables<'a> {
     lookup: Lookup<'a>,
-    /// The variable prefixes in order of precedence: baokit's own, the official client's, and the other product's. For
-    /// OpenBao, they are `OPENBAO`, `BAO` and `VAULT`.
-    prefixes: [&'static str; 3],
+    realms: [Realm; 3],
 }
 
 /// Chooses the variables that messages name. It is public for the `baokit` command, and isn't part of the stable API.
@@ -86,19 +82,15 @@ impl<'a> VariableNames<'a> {
     /// Takes the variables of a client for Vault or for OpenBao from `lookup`.
     #[must_use]
     pub fn new(is_for_vault: bool, lookup: &'a dyn Fn(&str) -> Option<String>) -> Self {
-        let prefixes = if is_for_vault { ["HASHICORP", "VAULT", "BAO"] } else { ["OPENBAO", "BAO", "VAULT"] };
-        Self(Variables { lookup, prefixes })
+        let provider = if is_for_vault { Provider::HashiCorp } else { Provider::OpenBao };
+        Self(Variables { lookup, realms: Realm::of(provider) })
     }
 
     /// Returns every variable that a client for either product reads. Names may repeat.
     pub fn all() -> impl Iterator<Item = String> {
         let expand = |name: &str, has_own_prefix_only: bool| -> Vec<String> {
-            let prefixes: &[&str] = match name {
-                _ if has_own_prefix_only => &["OPENBAO", "HASHICORP"],
-                "*_ADDR" => &["BAO", "VAULT"],
-                _ => &["OPENBAO", "HASHICORP", "BAO", "VAULT"],
-            };
-            prefixes.iter().map(|prefix| name.replace('*', prefix)).collect()
+            let has_it = |realm: &Realm| if realm.is_own() { name != "*_ADDR" } else { !has_own_prefix_only };
+            Realm::ALL.into_iter().filter(has_it).map(|realm| name.replace('*', realm.prefix())).collect()
         };
         let settings = SETTINGS.iter().flat_map(move |setting| {
             setting.variables.iter().flat_map(move |name| expand(name, setting.has_own_prefix_only))
@@ -116,13 +108,13 @@ impl<'a> VariableNames<'a> {
     /// Returns a variable with `suffix` that has an effect: the one in use, or else one that matches the address's.
     #[must_use]
     pub fn to_set(&self, suffix: &str) -> String {
-        let [own, official, _] = self.0.prefixes;
+        let [own, official, _] = self.0.realms;
         // With a token or an AppRole, the other prefixes of `AUTH_…` are ignored. `bao` has no `BAO_TIMEOUT`.
         if suffix.starts_with("AUTH_") || suffix == "TIMEOUT" {
-            return format!("{own}_{suffix}");
+            return own.variable(suffix);
         }
-        let prefix = if self.0.get_non_empty(&format!("{own}_URL")).is_some() { own } else { official };
-        self.in_use(suffix).unwrap_or_else(|| format!("{prefix}_{suffix}"))
+        let realm = if self.0.get_non_empty(&own.variable("URL")).is_some() { own } else { official };
+        self.in_use(suffix).unwrap_or_else(|| realm.variable(suffix))
     }
 }
 
@@ -150,16 +142,16 @@ impl Variables<'_> {
         // Addresses and credentials are exempt. They are often empty by accident, because Docker Compose expands an
         // unset `${…}` to an empty string.
         let can_mask = !matches!(name, "URL" | "TOKEN" | "ROLE_ID" | "SECRET_ID");
-        let [own, official, _] = self.prefixes;
-        for prefix in self.prefixes {
-            let variable = self.get(format!("{prefix}_{name}"));
+        let [_, official, _] = self.realms;
+        for realm in self.realms {
+            let variable = self.get(realm.variable(name));
             let is_empty = variable.as_ref().is_some_and(|variable| variable.value.is_empty());
             let mut found = variable.filter(|_| !is_empty);
             // The official clients call the address `BAO_ADDR` and `VAULT_ADDR`.
-            if found.is_none() && name == "URL" && prefix != own {
-                found = self.get_non_empty(&format!("{prefix}_ADDR"));
+            if found.is_none() && name == "URL" && !realm.is_own() {
+                found = self.get_non_empty(&realm.variable("ADDR"));
             }
-            let masks_other_product = can_mask && prefix == official && is_empty;
+            let masks_other_product = can_mask && realm == official && is_empty;
             if found.is_some() || masks_other_product {
                 return found;
             }
@@ -174,9 +166,9 @@ impl Variables<'_> {
 
     /// Looks up `<prefix>_<name>` for each prefix in order, and returns the first variable that is set, even if empty.
     fn find_prefixed(&self, name: &str) -> Option<RawSetting> {
-        let [own, official, other] = self.prefixes;
+        let [own, official, other] = self.realms;
         // `OPENBAO` is listed explicitly so that a client for Vault also reads numbers and booleans from `OPENBAO_…`.
-        [own, official, "OPENBAO", other].iter().find_map(|prefix| self.get(format!("{prefix}_{name}")))
+        [own, official, Realm::OpenBao, other].iter().find_map(|realm| self.get(realm.variable(name)))
     }
 
     /// Returns the variable `key` if it is set.
@@ -232,56 +224,52 @@ fn read_settings(draft: &mut Draft, lookup: Lookup<'_>) -> Result<()> {
 /// Reads the first of the setting's variables that is set.
 pub(super) fn read_first(draft: &mut Draft, variables: &Variables<'_>, setting: &Setting) -> Result<()> {
     let Some(found) = variables.find_first(setting.variables, setting.kind) else { return Ok(()) };
-    let [own, others @ ..] = variables.prefixes;
-    // `BAO_TOKEN_PATH` is where `baokit login` stores its token, whichever server that is for.
-    let is_credential = setting.is_credential && !found.key.ends_with("_TOKEN_PATH");
-    if let Some(prefix) = others.into_iter().find(|prefix| is_credential && found.key.starts_with(prefix))
-        && let Some(reason) = other_server(draft, variables, prefix)
+    let [own, others @ ..] = variables.realms;
+    if setting.is_credential
+        && let Some(realm) = others.into_iter().find(|realm| realm.credentials().any(|name| name == found.key))
+        && let Some(reason) = other_server(draft, variables, realm)
     {
         draft.login.withhold(setting.name, found, reason);
-        let lookup = |name: &str| (variables.lookup)(name).filter(|_| !name.starts_with(prefix));
+        let lookup = |name: &str| (variables.lookup)(name).filter(|_| !name.starts_with(realm.prefix()));
         return read_first(draft, &Variables { lookup: &lookup, ..*variables }, setting);
     }
-    let is_set = |name| variables.get_non_empty(&format!("{own}_{name}")).is_some();
+    let is_set = |name| variables.get_non_empty(&own.variable(name)).is_some();
     let uses_token_or_app_role =
         || draft.login.has_token_or_app_role() && !is_set("IDENTITY") && !is_set("PASSWORD_FILE");
     // CI systems export `VAULT_AUTH_PATH` and `VAULT_AUTH_METHOD` for other tools, and those must not change how this
     // client logs in. So with a token or an AppRole, only `auth_*` variables with baokit's own prefix apply.
-    if setting.name.starts_with("auth_") && uses_token_or_app_role() && !found.key.starts_with(own) {
+    if setting.name.starts_with("auth_") && uses_token_or_app_role() && !found.key.starts_with(own.prefix()) {
         let is_harmless = setting.name == "auth_role" || matches!(found.value.as_str(), "token" | "approle");
         if !is_harmless {
-            draft.warn_ignored(&found.key, &format!("with a token or an AppRole, only {own}_AUTH_* is used"));
+            draft.warn_ignored(
+                &found.key,
+                &format!("with a token or an AppRole, only {} is used", own.variable("AUTH_*")),
+            );
         }
         return Ok(());
     }
     draft.put(setting, found)
 }
 
-/// Says why the credentials with `prefix` are for another server, if that prefix names one that isn't among the nodes.
-fn other_server(draft: &Draft, variables: &Variables<'_>, prefix: &str) -> Option<String> {
+/// Says why the credentials of `realm` are for another server, if it names one that isn't among the nodes.
+fn other_server(draft: &Draft, variables: &Variables<'_>, realm: Realm) -> Option<String> {
     // An agent forwards requests to the server that `BAO_ADDR` names.
     if draft.is_agent() {
         return None;
     }
-    let get = |suffix: &str| variables.get_non_empty(&format!("{prefix}_{suffix}"));
-    let server = get("URL").or_else(|| get("ADDR"))?;
-    let origins = |found: &RawSetting| -> Vec<_> {
-        parse::list(&found.value).into_iter().flatten().filter_map(|url| Origin::parse(url).ok()).collect()
-    };
+    let server = realm.server(variables.lookup)?;
     let (nodes, nodes_key) = draft.urls();
-    let mut named = ["URL", "ADDR", "AGENT_ADDR"].into_iter().filter_map(get).flat_map(|found| origins(&found));
-    if named.any(|origin| nodes.iter().any(|node| node.is_same_server(&origin))) {
+    if realm.addresses(variables.lookup).any(|home| Source::Variable.may_send(&home.nodes, nodes)) {
         return None;
     }
-    // An invalid address isn't shown, because it may contain a password.
-    let address = origins(&server).first().map(|origin| format!(" ({origin})")).unwrap_or_default();
-    Some(format!("{}{address}, but the client uses {nodes_key} ({})", server.key, nodes.first()?))
+    let address = server.nodes.first().map(|origin| format!(" ({origin})")).unwrap_or_default();
+    Some(format!("{}{address}, but the client uses {nodes_key} ({})", server.variable, nodes.first()?))
 }
 
 /// Reads the setting's variable only with baokit's own prefix, such as `OPENBAO_`. Other tools give names such as
 /// `VAULT_PASSWORD_FILE` a different meaning.
 pub(super) fn read_own_prefix_only(draft: &mut Draft, variables: &Variables<'_>, setting: &Setting) -> Result<()> {
-    let name = setting.variables.first().map(|name| name.replacen('*', variables.prefixes[0], 1));
+    let name = setting.variables.first().map(|name| name.replacen('*', variables.realms[0].prefix(), 1));
     let Some(found) = name.and_then(|name| variables.get_non_empty(&name)) else { return Ok(()) };
     let is_secret_id_source = super::login::SECRET_ID_SOURCES.contains(&setting.name);
     // A secret ID in a variable takes precedence over a secret ID file or a wrapped secret ID. A container's entry
@@ -320,9 +308,9 @@ pub(super) fn read_urls(draft: &mut Draft, variables: &Variables<'_>, _: &Settin
 /// There are two exceptions: baokit's own `*_URL` overrides both, and a Vault client prefers a Vault server to an
 /// OpenBao agent.
 fn address_variable(draft: &mut Draft, variables: &Variables<'_>) -> Option<RawSetting> {
-    let own = variables.prefixes[0];
+    let [own, ..] = variables.realms;
     let agent = variables.find_prefixed_non_empty("AGENT_ADDR");
-    if let Some(url) = variables.get_non_empty(&format!("{own}_URL")) {
+    if let Some(url) = variables.get_non_empty(&own.variable("URL")) {
         if let Some(agent) = agent {
             draft.warn_ignored(&agent.key, &format!("{} is used instead", url.key));
         }
@@ -330,7 +318,7 @@ fn address_variable(draft: &mut Draft, variables: &Variables<'_>) -> Option<RawS
     }
     let url = variables.find_prefixed_non_empty("URL");
     let is_openbao = |found: &Option<RawSetting>| found.as_ref().is_some_and(|found| found.key.starts_with("BAO_"));
-    let prefers_server = own == "HASHICORP" && is_openbao(&agent) && !is_openbao(&url);
+    let prefers_server = own == Realm::HashiCorp && is_openbao(&agent) && !is_openbao(&url);
     if prefers_server { url.or(agent) } else { agent.or(url) }
 }
 

@@ -1,12 +1,13 @@
 //! Keeps the stored login from a server or proxy that only an env file names. The token may be another server's.
 
-use std::fmt;
+use std::{fmt, slice};
 
+use baokit::config::realm::{Realm, Source};
 use baokit::config::{Credential, Proxy};
 use baokit::{Origin, Provider, Settings, SettingsBuilder};
 
+use super::DEFAULT_ADDRESS;
 use super::bao_login::store::TOKEN_PATHS;
-use super::{DEFAULT_ADDRESS, PREFIXES};
 use crate::environment::Environment;
 use crate::error::{Error, Result};
 
@@ -35,7 +36,8 @@ impl Inherited {
         let lookup = |name: &str| self.0.text(name).filter(|_| names.iter().any(|it| it == name));
         let builder = || SettingsBuilder::from_lookup(settings.provider(), lookup).without_credential();
         let own = builder().build().or_else(|_| builder().url(DEFAULT_ADDRESS).build());
-        match destinations(settings).find(|address| !own.iter().flat_map(destinations).any(|it| it == *address)) {
+        let home: Vec<_> = own.iter().flat_map(destinations).cloned().collect();
+        match destinations(settings).find(|address| !Source::StoredLogin.may_send(&home, slice::from_ref(address))) {
             None => Ok(()),
             Some(address) => Err(Error::usage(format!(
                 "the stored login isn't sent to {address}, which only an env file names: if you logged in there, \
@@ -66,7 +68,7 @@ impl fmt::Debug for Inherited {
 }
 
 fn variables(suffix: &str) -> [String; 4] {
-    PREFIXES.map(|prefix| format!("{prefix}_{suffix}"))
+    Realm::ALL.map(|realm| realm.variable(suffix))
 }
 
 fn destinations(settings: &Settings) -> impl Iterator<Item = &Origin> {

@@ -4,11 +4,9 @@
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 
-use baokit::config::table::SETTINGS;
+use baokit::config::realm::{Address, Realm, Source};
 use baokit::{Origin, Provider};
 
-use super::bao_login::store::TOKEN_PATHS;
-use super::conflict::{names_nodes, nodes_of, prefixes};
 use super::{ACCESS_TOKEN, SECRETS_API};
 use crate::environment::{Environment, identity};
 
@@ -23,26 +21,23 @@ pub struct FileNames {
 impl FileNames {
     /// Removes from `environment` the `inherited` variables that the files replace.
     pub fn replace_inherited(&self, environment: &mut Environment, inherited: &Environment, provider: Provider) {
-        let namespaces = variables(provider, &["NAMESPACE"]);
+        let realms = Realm::of(provider);
+        let namespaces = realms.map(|realm| realm.variable("NAMESPACE"));
         if namespaces.iter().any(|name| self.assigns(name) && environment.text(name).is_some()) {
             self.remove_inherited(environment, &namespaces);
         }
         if inherited.text(SECRETS_API).is_some_and(|url| environment.text(SECRETS_API).is_some_and(|own| own != url)) {
             self.remove_credential(environment, ACCESS_TOKEN, Some(SECRETS_API));
         }
-        let addresses = variables(provider, &["URL", "ADDR", "AGENT_ADDR"]);
-        let assigned: Vec<_> =
-            addresses.iter().filter(|name| self.assigns(name) && environment.text(name).is_some()).collect();
+        let assigned = self.assigned_addresses(&realms, environment);
         if assigned.is_empty() {
             return;
         }
-        self.remove_inherited(environment, &[SECRETS_API.to_owned()]);
-        self.remove_inherited(environment, &addresses);
-        // An agent stands for whichever server is behind it.
-        if !assigned.iter().any(|name| name.ends_with("_AGENT_ADDR")) {
-            let nodes = assigned.iter().filter_map(|name| nodes_of(environment, provider, name));
-            let nodes: Vec<_> = nodes.flatten().collect();
-            self.remove_credentials(environment, inherited, provider, &nodes);
+        self.remove_inherited(environment, [SECRETS_API]);
+        self.remove_inherited(environment, addresses(&realms, inherited).into_iter().map(|address| address.variable));
+        if !assigned.iter().any(|address| address.is_agent()) {
+            let nodes: Vec<_> = assigned.iter().flat_map(|address| address.valid_nodes()).cloned().collect();
+            self.remove_credentials(environment, inherited, realms, &nodes);
         }
     }
 
@@ -51,20 +46,18 @@ impl FileNames {
         &self,
         environment: &mut Environment,
         inherited: &Environment,
-        provider: Provider,
+        realms: [Realm; 3],
         nodes: &[Origin],
     ) {
-        let servers: Vec<_> =
-            variables(provider, &["URL", "ADDR"]).into_iter().filter(|name| inherited.text(name).is_some()).collect();
-        let has_own = prefixes(provider).into_iter().flat_map(credentials).any(|name| self.names(&name));
-        for prefix in prefixes(provider) {
-            // If its prefix has no address, a credential belongs to the server that the client would have used.
-            let server = servers.iter().find(|name| name.starts_with(prefix)).or(servers.first());
-            let Some(server) = server.filter(|name| !is_same_cluster(inherited, provider, name, nodes)) else {
-                continue;
-            };
-            for name in credentials(prefix) {
-                self.remove_credential(environment, &name, (!has_own).then_some(server));
+        let server_of = |realm: Realm| realm.server(&inherited.lookup());
+        let has_own = realms.into_iter().flat_map(Realm::credentials).any(|name| self.names(&name));
+        for realm in realms {
+            // If its realm has no address, a credential belongs to the server that the client would have used.
+            let Some(home) = server_of(realm).or_else(|| realms.into_iter().find_map(server_of)) else { continue };
+            if !Source::Inherited.may_send(home.valid_nodes(), nodes) {
+                for name in realm.credentials() {
+                    self.remove_credential(environment, &name, (!has_own).then_some(&home.variable));
+                }
             }
         }
     }
@@ -84,38 +77,29 @@ impl FileNames {
     }
 
     /// Removes those of `names` that the files don't have.
-    fn remove_inherited(&self, environment: &mut Environment, names: &[String]) {
-        for name in names.iter().filter(|name| !self.names(name)) {
-            environment.remove(name);
+    fn remove_inherited(&self, environment: &mut Environment, names: impl IntoIterator<Item = impl AsRef<str>>) {
+        for name in names.into_iter().filter(|name| !self.names(name.as_ref())) {
+            environment.remove(name.as_ref());
         }
+    }
+
+    /// Returns the addresses of `realms` that the files assign.
+    pub(super) fn assigned_addresses(&self, realms: &[Realm], environment: &Environment) -> Vec<Address> {
+        addresses(realms, environment).into_iter().filter(|address| self.assigns(&address.variable)).collect()
     }
 
     fn assigns(&self, name: &str) -> bool {
         self.assigned.contains(&identity(name))
     }
 
-    fn names(&self, name: &str) -> bool {
+    /// Returns `true` if the files assign or keep `name`.
+    pub fn names(&self, name: &str) -> bool {
         self.assigns(name) || self.kept.contains(&identity(name))
     }
 }
 
-/// Returns `true` if `variable` names some of `nodes`, or all of them and others.
-fn is_same_cluster(inherited: &Environment, provider: Provider, variable: &str, nodes: &[Origin]) -> bool {
-    let known = nodes_of(inherited, provider, variable).unwrap_or_default();
-    let is_known = |node: &Origin| known.iter().any(|it| it.is_same_server(node));
-    names_nodes(inherited, provider, variable, nodes) || (!nodes.is_empty() && nodes.iter().all(is_known))
-}
-
-/// Returns the variables with `suffixes` that a client reads, by the precedence of their prefixes.
-fn variables(provider: Provider, suffixes: &[&str]) -> Vec<String> {
-    let with_prefix = |prefix| suffixes.iter().map(move |suffix| format!("{prefix}_{suffix}"));
-    prefixes(provider).into_iter().flat_map(with_prefix).collect()
-}
-
-/// Returns the variables with `prefix` that hold a credential, except the path of the stored login.
-fn credentials(prefix: &'static str) -> impl Iterator<Item = String> {
-    let is_own = matches!(prefix, "OPENBAO" | "HASHICORP");
-    let settings = SETTINGS.iter().filter(move |it| it.is_credential && (is_own || !it.has_own_prefix_only));
-    let names = settings.flat_map(|it| it.variables).map(move |name| name.replacen('*', prefix, 1));
-    names.filter(|name| !TOKEN_PATHS.contains(&name.as_str()))
+/// Returns the addresses that `realms` have in `environment`.
+pub(super) fn addresses(realms: &[Realm], environment: &Environment) -> Vec<Address> {
+    let lookup = environment.lookup();
+    realms.iter().flat_map(|realm| realm.addresses(&lookup)).collect()
 }

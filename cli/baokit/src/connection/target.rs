@@ -1,8 +1,8 @@
 //! Names the server that a command is about to change, because baokit and `bao` can read different variables.
 
+use baokit::config::realm::Realm;
 use baokit::{Origin, Settings};
 
-use super::conflict::{names_nodes, namespace_of, prefixes};
 use crate::environment::Environment;
 
 #[derive(Clone, Copy)]
@@ -41,23 +41,20 @@ impl Target<'_> {
     }
 
     fn ignored_address(&self) -> Option<String> {
-        let name = self.official_variables("ADDR").into_iter().find(|name| self.environment.text(name).is_some())?;
-        let is_used = names_nodes(self.environment, self.settings.provider(), &name, self.settings.nodes());
-        (!is_used).then_some(name)
+        let address =
+            self.official().into_iter().find_map(|realm| realm.address("ADDR", &self.environment.lookup()))?;
+        (!address.is_among(self.settings.nodes())).then_some(address.variable)
     }
 
     fn ignored_namespace(&self) -> Option<String> {
-        // An empty variable selects the root namespace.
-        let name =
-            self.official_variables("NAMESPACE").into_iter().find(|name| self.environment.get(name).is_some())?;
-        let its = namespace_of(self.environment, self.settings.provider(), &name);
-        let is_used = its.as_deref() == Some(self.settings.namespace().unwrap_or_default());
-        (!is_used).then_some(name)
+        let with_namespace = |realm: Realm| Some((realm, realm.namespace(&self.environment.lookup())?));
+        let (realm, namespace) = self.official().into_iter().find_map(with_namespace)?;
+        (namespace != self.settings.namespace().unwrap_or_default()).then(|| realm.variable("NAMESPACE"))
     }
 
-    /// Returns the variables that `bao` or `vault` reads, in their order of precedence.
-    fn official_variables(&self, suffix: &str) -> [String; 2] {
-        let [_, official @ ..] = prefixes(self.settings.provider());
-        official.map(|prefix| format!("{prefix}_{suffix}"))
+    /// Returns the realms that `bao` or `vault` reads, in their order of precedence.
+    fn official(&self) -> [Realm; 2] {
+        let [_, official @ ..] = Realm::of(self.settings.provider());
+        official
     }
 }

@@ -1,9 +1,10 @@
 //! Decides which of baokit's own credentials the command gets.
 
+use baokit::config::realm::Realm;
 use baokit::config::table::{Group, SETTINGS, Setting};
 use baokit_devserver::DevServer;
 
-use crate::connection::{ACCESS_TOKEN, PREFIXES, SECRETS_API};
+use crate::connection::{ACCESS_TOKEN, SECRETS_API};
 use crate::environment::Environment;
 
 /// Removes the credentials of all providers.
@@ -31,9 +32,9 @@ pub fn remove_login_method(environment: &mut Environment) {
 /// Replaces all connection settings with those of the in-memory server.
 pub fn point_at(server: &DevServer, environment: &mut Environment) {
     environment.retain(|name, _| name != ACCESS_TOKEN && name != SECRETS_API && setting(name).is_none());
-    for prefix in PREFIXES {
-        environment.set(format!("{prefix}_ADDR"), server.url());
-        environment.set(format!("{prefix}_TOKEN"), server.root_token());
+    for realm in Realm::ALL {
+        environment.set(realm.variable("ADDR"), server.url());
+        environment.set(realm.variable("TOKEN"), server.root_token());
     }
     if environment.get("TENANT_ALLOWED_MOUNTS").is_none() {
         environment.set("TENANT_ALLOWED_MOUNTS", "secret");
@@ -42,9 +43,9 @@ pub fn point_at(server: &DevServer, environment: &mut Environment) {
 
 /// Returns the setting that a provider's variable configures.
 fn setting(variable: &str) -> Option<&'static Setting> {
-    let pattern = format!("*{}", PREFIXES.iter().find_map(|prefix| variable.strip_prefix(prefix))?);
-    let setting = SETTINGS.iter().find(|setting| setting.variables.contains(&pattern.as_str()))?;
-    let is_of_another_tool =
-        setting.has_own_prefix_only && (variable.starts_with("BAO_") || variable.starts_with("VAULT_"));
-    (!is_of_another_tool).then_some(setting)
+    let (realm, suffix) =
+        Realm::ALL.into_iter().find_map(|realm| Some((realm, variable.strip_prefix(realm.prefix())?)))?;
+    let setting = SETTINGS.iter().find(|setting| setting.variables.contains(&format!("*{suffix}").as_str()))?;
+    // With another prefix, the variable belongs to another tool.
+    (realm.is_own() || !setting.has_own_prefix_only).then_some(setting)
 }

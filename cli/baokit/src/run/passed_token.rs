@@ -3,8 +3,9 @@
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use baokit::config::realm::Realm;
 use baokit::observe::{Kind, Observer, Outcome, Span};
-use baokit::{Client, Origin, Pem, Provider, Scheme};
+use baokit::{Client, Origin, Pem, Scheme};
 use baokit_core::is_token_replaced;
 use serde_json::Value;
 use zeroize::Zeroizing;
@@ -14,7 +15,6 @@ use crate::connection::token::Source;
 use crate::environment::{Environment, identity};
 use crate::error::{Error, Result};
 
-const TOOL_PREFIXES: [&str; 2] = ["BAO", "VAULT"];
 const CA_SETTINGS: [&str; 3] = ["CACERT", "CACERT_BYTES", "CAPATH"];
 /// The settings that a tool needs to reach and verify the server, besides its address and CA.
 const CONNECTION_SETTINGS: [&str; 3] = ["TLS_SERVER_NAME", "PROXY_ADDR", "HTTP_PROXY"];
@@ -57,15 +57,11 @@ impl PassedToken {
     /// Points the tools at the client's server and namespace. Their own variables may name another server.
     pub fn point_at_server(&self, environment: &mut Environment) {
         let settings = self.client.settings();
-        let precedence = match settings.provider() {
-            Provider::HashiCorp => ["HASHICORP", "VAULT", "BAO"],
-            _ => ["OPENBAO", "BAO", "VAULT"],
-        };
+        let realms = Realm::of(settings.provider());
         let ca = self.ca_in_use(environment);
         for suffix in CA_SETTINGS.into_iter().chain(CONNECTION_SETTINGS) {
             // An empty variable counts, because it hides those after it.
-            let value = precedence.iter().find_map(|prefix| environment.get(&format!("{prefix}_{suffix}")));
-            let value = value.map(|value| value.to_string_lossy().into_owned());
+            let value = realms.iter().find_map(|realm| environment.lookup()(&realm.variable(suffix)));
             assign(environment, suffix, value.as_deref());
         }
         if let Some((chosen, value)) = ca {
@@ -159,5 +155,5 @@ fn assign(environment: &mut Environment, suffix: &str, value: Option<&str>) {
 }
 
 fn variables(suffix: &str) -> [String; 2] {
-    TOOL_PREFIXES.map(|prefix| format!("{prefix}_{suffix}"))
+    [Realm::Bao, Realm::Vault].map(|realm| realm.variable(suffix))
 }

@@ -90,7 +90,7 @@ fn inherited_credential_stays_if_the_env_file_names_the_same_server() {
 #[test]
 fn env_file_gets_no_credential_of_the_inherited_server_whatever_its_prefix() {
     let (staging, production) = (server("staging"), server("production"));
-    for address in ["VAULT_ADDR", "BAO_ADDR"] {
+    for address in ["OPENBAO_URL", "BAO_ADDR"] {
         production.file(".env", format!("{address}={}", staging.server.url()));
         for name in ["OPENBAO_TOKEN", "BAO_TOKEN", "VAULT_TOKEN"] {
             let mut command = production.command(&["run", "--env-file=.env", "--from=secret/app", "true"]);
@@ -158,4 +158,33 @@ fn empty_namespace_in_an_env_file_replaces_no_other() {
     fixture.file(".env", "VAULT_NAMESPACE=");
     let mut command = fixture.command(&["run", "--env-file=.env", "printenv", "BAO_NAMESPACE"]);
     assert_eq!(command.env("BAO_NAMESPACE", "team").finish().quiet(), "team\n");
+}
+
+#[test]
+fn applications_own_vault_address_never_redirects_references() {
+    let (openbao, vault) = (server("openbao"), server("vault"));
+    let url = vault.server.url();
+    for (own, address) in [("OPENBAO_URL", "VAULT_ADDR"), ("BAO_ADDR", "VAULT_URL"), ("BAO_ADDR", "VAULT_AGENT_ADDR")] {
+        let run = |lines: &str, flags: &[&str]| {
+            openbao.file(".env", format!("{address}={url}\nVAULT_TOKEN=root\n{lines}"));
+            let mut command = openbao.command(&["run", "--env-file=.env"]);
+            command.args(flags).args(["sh", "-c", &format!("echo $NAME $VAULT_NAMESPACE ${address}")]);
+            command.env_remove("BAO_ADDR").env(own, openbao.server.url()).finish()
+        };
+        let from = ["--from=secret/app"];
+        let stderr = run("", &from).failure(2, "add a BAO_ADDR= line");
+        assert!(stderr.contains(&format!("these names: {own}, BAO_TOKEN")), "{stderr}");
+        assert!(vault.server.requests().is_empty());
+
+        let kept = format!("VAULT_NAMESPACE=team\n{own}\nBAO_TOKEN");
+        assert_eq!(run(&kept, &from).quiet(), format!("openbao team {url}\n"));
+        assert!(vault.server.requests().is_empty());
+
+        assert_eq!(run(&format!("BAO_ADDR={url}"), &from).quiet(), format!("vault {url}\n"));
+        assert_eq!(run("", &["--from=hashicorp+kv2://secret/app"]).success(), format!("vault {url}\n"));
+        // Nothing is read from either server.
+        run("", &[]).success();
+        run("", &["--dev", "--from=optional:secret/app"]).success();
+        vault.server.clear_requests();
+    }
 }

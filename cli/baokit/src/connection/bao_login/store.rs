@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind, Write};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use baokit::config::table::SETTINGS;
+use baokit::config::realm::Realm;
 use baokit::{Provider, Settings};
 use tempfile::NamedTempFile;
 use zeroize::Zeroizing;
@@ -89,13 +89,8 @@ pub fn overriding_variables(environment: &Environment) -> Option<String> {
     let lookup = |name: &str| environment.text(name).filter(|_| !TOKEN_PATHS.contains(&name));
     // Without a credential, the settings are incomplete.
     Settings::from_lookup(Provider::OpenBao, lookup).ok()?;
-    let settings = SETTINGS.iter().filter(|setting| setting.is_credential || setting.name == "auth_method");
-    let names = settings.flat_map(|setting| {
-        let prefixes = ["OPENBAO", "BAO", "VAULT"].into_iter().take(if setting.has_own_prefix_only { 1 } else { 3 });
-        let suffixes = setting.variables.iter().filter_map(|name| name.strip_prefix('*'));
-        suffixes.flat_map(move |suffix| prefixes.clone().map(move |prefix| format!("{prefix}{suffix}")))
-    });
-    let names: Vec<_> = names.filter(|name| lookup(name).is_some()).collect();
+    let names = Realm::of(Provider::OpenBao).map(|realm| realm.credentials().chain([realm.variable("AUTH_METHOD")]));
+    let names: Vec<_> = names.into_iter().flatten().filter(|name| lookup(name).is_some()).collect();
     (!names.is_empty()).then(|| names.join(", "))
 }
 
