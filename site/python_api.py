@@ -51,7 +51,7 @@ class PublicApi(griffe.Extension):  # type: ignore[misc]
         for name, setting in pkg["_settings.SecretsApiSettings"].members.items():
             setting.docstring = pkg["_settings.Settings"][name].docstring
         # griffe takes an assignment in `__init__` for a new attribute, which would hide the inherited description.
-        for name in ("_OnClient", "_Checked"):
+        for name in ("_strategy._OnClient", "_base._Checked"):
             pkg[f"crudservice.{name}"].del_member("client")
         # The package builds `__all__` from its imports.
         pkg.exports = [name for name, member in pkg.members.items() if member.is_alias and not name.startswith("_")]

@@ -6,6 +6,7 @@ import asyncio
 import json
 import logging
 import os
+import pickle
 import traceback
 from collections.abc import Callable, Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -477,3 +478,11 @@ def test_supplied_client_rotates_after_fork(any_server: str, name: str) -> None:
             os._exit(1)
     assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 0
     assert rotate("three") == 3
+
+
+@pytest.mark.parametrize("export", crudservice.__all__)
+def test_exports_are_pickled_under_their_public_names(export: str) -> None:
+    item = getattr(crudservice, export)
+    assert pickle.loads(pickle.dumps(item)) is item
+    if isinstance(item, type):
+        assert item.__module__ == "baokit.crudservice"

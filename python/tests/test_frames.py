@@ -23,6 +23,7 @@ from baokit import AsyncClient, BaokitError, Client, _frames, crudservice, resol
 from baokit._pool_connector import Connector
 from baokit.asgi import SecretsApi
 from baokit.crudservice import RotationController, VaultService
+from baokit.crudservice._strategy import _require_bool
 from baokit.testing import DevServer
 
 URI = "openbao+kv2://secret/app#token"
@@ -113,7 +114,7 @@ def test_finished_frames_of_the_application_keep_their_variables() -> None:
 def uncleared_failure() -> BaseException:
     """Returns an exception whose traceback has a frame of baokit's with variables."""
     with pytest.raises(TypeError) as caught:
-        crudservice._require_bool("merge", "no")
+        _require_bool("merge", "no")
     assert variables(caught.value, "_require_bool")
     return caught.value
 
