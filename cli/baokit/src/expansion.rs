@@ -50,12 +50,14 @@ pub struct Selection<'a> {
     pub offsets: Vec<usize>,
     /// The first other name that the file defines, which other tools may expand.
     pub kept: Option<&'a str>,
+    /// Whether no variable stays. Otherwise the value isn't plain text, and later lines shouldn't copy it silently.
+    pub is_complete: bool,
 }
 
 impl<'a> Selection<'a> {
     /// Selects the names that an earlier line has set, except inside a reference, where they would choose the secret.
     pub fn new(assignment: &'a Assignment, is_earlier: impl Fn(&str) -> bool, defined: &BTreeSet<String>) -> Self {
-        let mut selection = Self { offsets: Vec::new(), kept: None };
+        let mut selection = Self { offsets: Vec::new(), kept: None, is_complete: true };
         let references = reference_ranges(assignment);
         let mut previous = 0;
         for &offset in assignment.variables() {
@@ -71,7 +73,10 @@ impl<'a> Selection<'a> {
             let is_ambiguous = is_nested || before.ends_with('$');
             if is_earlier(name) && !is_in_reference && !is_ambiguous {
                 selection.offsets.push(offset);
-            } else if defined.contains(name) {
+                continue;
+            }
+            selection.is_complete = false;
+            if defined.contains(name) {
                 selection.kept.get_or_insert(name);
             }
         }

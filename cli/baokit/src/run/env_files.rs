@@ -35,8 +35,12 @@ pub struct EnvFiles<'a> {
     /// The last assignment of each name, with its file's position among the arguments.
     outputs: BTreeMap<OsString, (usize, Output)>,
     expander: Expander,
-    /// The variables that were expanded in the values of others.
-    pub used: BTreeSet<String>,
+    /// The variables that the last assignment of each name has expanded.
+    uses: BTreeMap<OsString, BTreeSet<String>>,
+    /// The variables whose values have reached another through a third, whatever replaces that one.
+    indirect_uses: BTreeSet<String>,
+    /// The names whose text still has a variable.
+    unexpanded: BTreeSet<OsString>,
     pub names: FileNames,
 }
 
@@ -50,7 +54,9 @@ impl<'a> EnvFiles<'a> {
             expands,
             outputs: BTreeMap::new(),
             expander: Expander::default(),
-            used: BTreeSet::new(),
+            uses: BTreeMap::new(),
+            indirect_uses: BTreeSet::new(),
+            unexpanded: BTreeSet::new(),
             names: FileNames::default(),
         }
     }
@@ -78,12 +84,22 @@ impl<'a> EnvFiles<'a> {
             if let Some(warning) = assignment.ambiguity() {
                 log::warn!("{subject}: {warning}");
             }
-            let offsets = self.select_variables(assignment, &defined, &subject);
+            let Selection { offsets, is_complete, .. } = self.select_variables(assignment, &defined, &subject);
             let output = self.assign(assignment, &offsets, &subject, path)?;
+            if !is_complete && matches!(output, Output::Assigned(..)) {
+                self.unexpanded.insert(identity(name));
+            } else {
+                self.unexpanded.remove(&identity(name));
+            }
             self.outputs.insert(identity(name), (position, output));
             self.names.assigned.insert(identity(name));
         }
         Ok(())
+    }
+
+    /// Returns the variables whose values were expanded into those of others.
+    pub fn used(&self) -> BTreeSet<String> {
+        self.uses.values().flatten().chain(&self.indirect_uses).cloned().collect()
     }
 
     /// Returns the outputs of the files and of the inherited variables, each with its position.
@@ -110,29 +126,41 @@ impl<'a> EnvFiles<'a> {
         }
     }
 
-    /// Returns the offsets of the variables to expand, and warns if one of the file's `defined` names stays.
-    fn select_variables(&self, assignment: &Assignment, defined: &BTreeSet<String>, subject: &str) -> Vec<usize> {
+    /// Selects the variables to expand, and warns if one of the file's `defined` names stays.
+    fn select_variables<'b>(
+        &self,
+        assignment: &'b Assignment,
+        defined: &BTreeSet<String>,
+        subject: &str,
+    ) -> Selection<'b> {
         if self.expands {
-            return assignment.variables().to_vec();
+            return Selection { offsets: assignment.variables().to_vec(), kept: None, is_complete: true };
         }
-        let is_earlier = |name: &str| self.outputs.contains_key(&identity(name));
-        let Selection { offsets, kept } = Selection::new(assignment, is_earlier, defined);
-        if let Some(name) = kept {
+        let is_earlier =
+            |name: &str| self.outputs.contains_key(&identity(name)) && !self.unexpanded.contains(&identity(name));
+        let selection = Selection::new(assignment, is_earlier, defined);
+        if let Some(name) = selection.kept {
             log::warn!("{subject} keeps ${{{name}}} as it is: add --expand, or put the value in single quotes");
         }
-        offsets
+        selection
     }
 
     fn assign(&mut self, assignment: &Assignment, offsets: &[usize], subject: &str, path: &Path) -> Result<Output> {
         let Assignment { name, value, .. } = assignment;
         let is_literal = self.treatment.is_literal(name);
-        let mut expand = |range, at| self.expand(assignment, offsets, range, at);
+        let mut used = BTreeSet::new();
+        let mut expand = |range, at| self.expand(assignment, offsets, range, at, &mut used);
         let content = if is_literal {
             let text = expand(0..value.len(), Position::Text);
             Content::Template(Vec::new(), text.map_err(|error| error.context(subject))?)
         } else {
             Content::of_variable(value, subject, &mut expand)?
         };
+        for variable in &used {
+            self.indirect_uses.extend(self.uses.remove(&identity(variable)).unwrap_or_default());
+        }
+        used.retain(|variable| identity(variable) != identity(name));
+        self.uses.insert(identity(name), used);
         if let Some(text) = content.as_literal() {
             self.environment.set(name, text);
             return Ok(Output::Assigned(name.clone(), path.to_owned()));
@@ -141,20 +169,19 @@ impl<'a> EnvFiles<'a> {
         Ok(Output::Variable(name.clone(), content))
     }
 
-    /// Returns a part of the value, with the variables at `offsets` replaced.
+    /// Returns a part of the value, with the variables at `offsets` replaced. Adds their names to `used`.
     fn expand(
         &mut self,
         assignment: &Assignment,
         offsets: &[usize],
         range: Range<usize>,
         at: Position,
+        used: &mut BTreeSet<String>,
     ) -> Result<Zeroizing<String>> {
         let mut expander = self.expander;
         let text = expander.replace(&assignment.value, range, offsets, |variable| {
             let value = self.value_of(variable)?;
-            if identity(variable.name) != identity(&assignment.name) {
-                self.used.insert(variable.name.to_owned());
-            }
+            used.insert(variable.name.to_owned());
             Ok(match at {
                 Position::Text => value,
                 Position::Uri => utf8_percent_encode(&value, ESCAPED_IN_URI).to_string().into(),

@@ -62,7 +62,7 @@ impl Layers {
         let treatment = Treatment::new(&flags.literal, &flags.render, flags.render_all)?;
         let mut env_files = EnvFiles::new(environment, &treatment, flags.expand);
         env_file.iter().zip(&flags.env_file).try_for_each(|(position, path)| env_files.load(*position, path))?;
-        let expanded = std::mem::take(&mut env_files.used);
+        let expanded = env_files.used();
         let file_names = std::mem::take(&mut env_files.names);
         let mut outputs = env_files.finish()?;
         for (positions, arguments, parse) in [

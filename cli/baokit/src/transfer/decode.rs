@@ -41,14 +41,16 @@ fn parse(text: &str, format: Format, is_folder: bool) -> Result<Input> {
     if !document.expose().is_object() {
         return Err(Error::usage("it must be a map of a secret's keys, or of a folder's paths"));
     }
-    // A folder's secrets may have any names, including `data` and `metadata`, as in a response of OpenBao.
     let has_paths = is_folder && members(document.expose()).all(|(_, data)| data.is_object());
     if let Err(error) = foreign::reject_document(document.expose())
         && !is_export(text, document.expose(), has_paths)
     {
         return Err(error);
     }
-    if has_paths { Ok(Input::Document(document)) } else { misread::without_envelope(document).map(Input::Document) }
+    // A folder's secrets may have any names, including `data` and `metadata`, as in a response of OpenBao.
+    let metadata = document.expose().get("metadata");
+    let is_own = has_paths && metadata.is_none_or(|data| encode::is_exported_in(text, Some("metadata"), data));
+    if is_own { Ok(Input::Document(document)) } else { misread::without_envelope(document).map(Input::Document) }
 }
 
 /// Returns `true` if a document that looks like another tool's file is an export, and so was stored that way.

@@ -34,7 +34,8 @@ pub fn earlier_names(assignments: Vec<&mut Assignment>) -> Result<()> {
     let mut expander = Expander::default();
     for assignment in assignments {
         let Assignment { name, value, line, .. } = &*assignment;
-        let Selection { offsets, kept } = Selection::new(assignment, |name| earlier.contains_key(name), &defined);
+        let Selection { offsets, kept, is_complete } =
+            Selection::new(assignment, |name| earlier.contains_key(name), &defined);
         if let Some(kept) = kept {
             log::warn!(
                 "line {line}: {name} keeps ${{{kept}}} as it is: write its value there, or use single quotes to store \
@@ -43,7 +44,10 @@ pub fn earlier_names(assignments: Vec<&mut Assignment>) -> Result<()> {
         }
         let expanded = expander.replace(value, 0..value.len(), &offsets, |variable| value_of(variable, &earlier));
         assignment.value = expanded.map_err(|error| error.context(format_args!("line {line}: {name}")))?;
-        earlier.insert(assignment.name.as_str(), Earlier::of(assignment));
+        match Earlier::of(assignment) {
+            Earlier::Text(_) if !is_complete => earlier.remove(assignment.name.as_str()),
+            value => earlier.insert(assignment.name.as_str(), value),
+        };
     }
     Ok(())
 }

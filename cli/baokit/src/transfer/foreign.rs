@@ -10,7 +10,7 @@ const SOPS_VARIABLE: &str = "sops_mac";
 /// The top-level key that sops adds to JSON and YAML.
 pub const SOPS_KEY: &str = "sops";
 
-const STORE_WHOLE: &str = "to store the file whole, use `baokit write`";
+const STORE_WHOLE: &str = "to store the file whole, use `baokit write PATH#KEY --file FILE`";
 
 /// Rejects an encrypted sops file and a Kubernetes Secret.
 pub fn reject_document(document: &Value) -> Result<()> {

@@ -58,6 +58,7 @@ fn other_name_of_the_file_stays_with_a_warning() {
     for (text, expected) in [
         ("B=marker${A}\nA=1", "marker${A}"),
         ("C=2\nB=${C}${A}\nA=1", "2${A}"),
+        ("A=${UNSET:-x}\nB=${A}/y", "${A}/y"),
         ("A=1\nB=$${A}", "$${A}"),
         ("A=1\nB=${UNSET:-${A}}", "${UNSET:-${A}}"),
     ] {
@@ -101,6 +102,20 @@ fn earlier_file_counts_and_an_inherited_value_does_not() {
     fixture.file("second.env", "B=${A}");
     assert_eq!(fixture.run(&["run", "--env-file=first.env", "--env-file=second.env", "printenv", "B"]).quiet(), "1\n");
     assert_eq!(run(&fixture, "STAGE=dev\nSTAGE\nB=${STAGE}").warning("add --expand"), "${STAGE}\n");
+}
+
+#[test]
+fn later_file_may_replace_a_name_with_a_secret_if_it_replaces_its_uses_too() {
+    let fixture = Fixture::new();
+    fixture.put("db", json!({"password": "real"}));
+    let uri = "openbao+kv2://secret/db#password";
+    fixture.file("second.env", format!("A='{uri}'\nB='x{{{{ {uri} }}}}'"));
+    let run = |first: &str| {
+        fixture.file("first.env", first);
+        fixture.run(&["run", "--env-file=first.env", "--env-file=second.env", "printenv", "B"])
+    };
+    assert_eq!(run("A=dev\nB=x${A}").quiet(), "xreal\n");
+    run("A=dev\nB=x${A}\nC=${A}").failure(2, "${A} refers to a secret");
 }
 
 #[test]

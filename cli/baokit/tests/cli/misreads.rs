@@ -144,6 +144,8 @@ fn comment_in_json_is_named() {
     }
     let seed = fixture.command(&["list", "--dev", "--seed=-", "secret/"]).feed("{\"db\": { // marker\n\"a\": 1}}");
     assert!(!seed.failure(2, "a comment").contains("marker"));
+    let seed = fixture.command(&["list", "--dev", "--seed=-", "secret/"]).feed("{\"db\": {\"a\": 1 // marker\n}}");
+    assert!(!seed.failure(2, "a comment").contains("marker"));
 
     // Neither a string nor text that isn't JSON has a comment.
     for text in [r##"{"a": "// /* #", }"##, "{\"a\": marker#1}", "#marker", "//marker"] {

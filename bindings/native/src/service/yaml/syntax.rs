@@ -9,6 +9,7 @@ use super::keys::Position;
 pub(super) fn find_misread(text: &str) -> Option<(&'static str, usize)> {
     let (mut after_scalar, mut scalar_line) = ("", 0);
     let mut position = Position::default();
+    let is_json = text.trim_start().starts_with('{');
     for (event, span) in Parser::new_from_str(text).map_while(Result::ok) {
         let is_key = position.advance(&event);
         if event.tag().is_some_and(|tag| !is_known(tag)) {
@@ -16,7 +17,9 @@ pub(super) fn find_misread(text: &str) -> Option<(&'static str, usize)> {
             return Some(("an unknown tag; quote a value that starts with !", line));
         }
         let Event::Scalar { value, style, anchor_id, tag, .. } = &event else { continue };
-        if is_key && matches!(style, ScalarStyle::Plain { .. }) && is_json_key_after_comment(value) {
+        let has_comment =
+            if is_key { is_json_key_after_comment(value) } else { is_json && is_json_value_before_comment(value) };
+        if has_comment && matches!(style, ScalarStyle::Plain { .. }) {
             return Some(("a comment that starts with // or /*; remove it, or start it with #", span.start.line()));
         }
         if matches!(style, ScalarStyle::Plain { .. }) && is_read_as_null(value) {
@@ -48,6 +51,12 @@ fn is_known(tag: &Tag) -> bool {
 /// If JSON is read as YAML, a comment becomes a part of the next key: `// note "password"`.
 fn is_json_key_after_comment(key: &str) -> bool {
     (key.starts_with("//") || key.starts_with("/*")) && key.ends_with('"')
+}
+
+/// After the last member, it becomes a part of an unquoted value: `5432 // default`.
+fn is_json_value_before_comment(value: &str) -> bool {
+    let before = [" //", " /*"].into_iter().find_map(|start| value.split_once(start));
+    before.is_some_and(|(value, _)| serde_json::from_str::<serde_json::Value>(value).is_ok())
 }
 
 fn is_read_as_null(value: &str) -> bool {
