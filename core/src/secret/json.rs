@@ -122,3 +122,14 @@ pub(crate) fn json_object<K: Into<String>, V: Into<serde_json::Value>>(
     }
     object
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn body_has_exact_serialised_length() {
+        let body = to_body(&"x\"y".repeat(1000)).unwrap();
+        assert_eq!(body.as_ref().len(), 4002);
+    }
+}
