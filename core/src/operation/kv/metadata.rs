@@ -4,8 +4,8 @@
 
 use super::Operation;
 use super::cas::is_read_denied;
+use super::conflict_retry::Rounds;
 use super::guarantee::Guarantee;
-use super::rounds::Rounds;
 use super::versions::assume_applied_if_denied;
 use crate::call::Availability;
 use crate::call::Call;

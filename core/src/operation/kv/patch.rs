@@ -6,10 +6,10 @@
 use std::fmt::Display;
 
 use super::cas::{CasState, CasWriteResult, OnConflict, conflict_error, is_read_denied};
+use super::conflict_retry::Rounds;
 use super::guarantee::Guarantee;
 use super::merge::{apply_patch, patch_between};
 use super::read::{Read, ReadResult, require_data};
-use super::rounds::Rounds;
 use super::write::{PatchOrPostResult, is_nothing_to_patch};
 use super::{Change, Operation, WriteOptions};
 use crate::call::Observation;
