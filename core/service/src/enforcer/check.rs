@@ -48,7 +48,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
             let (tenant_id, caller, resource) = (self.guard.tenant(), &Caller::anonymous(), self.tenant());
             let (purpose, attributes) = (Purpose::ReadMetadata, ResourceAttributes::default());
             let question = Question { tenant_id, caller, purpose, resource: resource.as_str(), attributes };
-            responses.push(("PDP".to_owned(), pdp.evaluate_with_reason(&self.host, &question.into()).await.map(drop)));
+            responses.push(("PDP".to_owned(), pdp.evaluate_with_reason(&self.host, &question).await.map(drop)));
         }
         responses
     }

@@ -16,7 +16,7 @@ use crate::caller::Caller;
 use crate::error::{Error, Result};
 use crate::kv2::{self, Lookup, OnBehalfOf};
 use crate::operation::Operation;
-use crate::policy::pdp::{Attributes, Evaluation, FullQuestion};
+use crate::policy::pdp::{Attributes, Evaluation};
 use crate::policy::{Basis, Binding, Pdp, Question, Store, Verdict};
 use crate::resource::Resource;
 
@@ -109,18 +109,17 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         caller: &'a Caller,
         access: &'a Access,
         attributes: &Attributes,
-    ) -> FullQuestion<'a> {
-        let question = Question {
+    ) -> Question<'a> {
+        Question {
             tenant_id: self.guard.tenant(),
             caller,
             purpose: access.purpose,
             resource: access.resource.as_str(),
-            attributes: attributes.basic.clone(),
-        };
-        FullQuestion { question, owner_issuer: attributes.owner_issuer.clone() }
+            attributes: attributes.resource.clone(),
+        }
     }
 
-    async fn evaluate(&self, pdp: &Pdp, question: &FullQuestion<'_>) -> Result<Evaluation> {
+    async fn evaluate(&self, pdp: &Pdp, question: &Question<'_>) -> Result<Evaluation> {
         let started = self.host.now().monotonic;
         self.record_pdp_metrics(started, pdp.evaluate_with_reason(&self.host, question).await)
     }

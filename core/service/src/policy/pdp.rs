@@ -15,7 +15,7 @@ use baokit_core::{Host, within};
 use secrecy::SecretString;
 use zeroize::Zeroizing;
 
-pub(crate) use self::question::{Attributes, FullQuestion, parts};
+pub(crate) use self::question::{Attributes, parts};
 pub use self::question::{Question, ResourceAttributes};
 pub use self::response::Decision;
 pub(crate) use self::response::Evaluation;
@@ -82,20 +82,16 @@ impl Pdp {
     /// [`Code::ObligationNotSupported`] for a permit with an obligation that the service can't fulfil;
     /// [`Code::PdpUnreachable`] if the PDP returns no decision.
     pub async fn evaluate<H: Host>(&self, host: &H, question: &Question<'_>) -> Result<Decision> {
-        let (decision, refusal) = self.evaluate_with_reason(host, &question.clone().into()).await?;
+        let (decision, refusal) = self.evaluate_with_reason(host, question).await?;
         refusal.map_or(Ok(decision), Err)
     }
 
     /// Like `evaluate`, but returns a permit with an unsupported obligation as a denial, along with the reason.
-    pub(crate) async fn evaluate_with_reason<H: Host>(
-        &self,
-        host: &H,
-        question: &FullQuestion<'_>,
-    ) -> Result<Evaluation> {
+    pub(crate) async fn evaluate_with_reason<H: Host>(&self, host: &H, question: &Question<'_>) -> Result<Evaluation> {
         let work = async {
             let endpoints = self.endpoints(host).await?;
             let body = question::one(question, self.settings.has_opaque_ids)?;
-            let response = self.post(host, &endpoints.one, body, &question.question).await?;
+            let response = self.post(host, &endpoints.one, body, question).await?;
             response::one(self.accept(response)?.body())
         };
         with_timeout(host, work).await
@@ -111,15 +107,14 @@ impl Pdp {
     /// # Errors
     /// [`Code::PdpUnreachable`]. One malformed decision fails the whole call.
     pub async fn evaluate_all<H: Host>(&self, host: &H, questions: &[Question<'_>]) -> Result<Vec<Decision>> {
-        let questions: Vec<_> = questions.iter().cloned().map(FullQuestion::from).collect();
-        Ok(self.evaluate_all_with_reasons(host, &questions).await?.into_iter().map(|(decision, _)| decision).collect())
+        Ok(self.evaluate_all_with_reasons(host, questions).await?.into_iter().map(|(decision, _)| decision).collect())
     }
 
     /// Like `evaluate_all`, but includes the reason when an unsupported obligation causes a denial.
     pub(crate) async fn evaluate_all_with_reasons<H: Host>(
         &self,
         host: &H,
-        questions: &[FullQuestion<'_>],
+        questions: &[Question<'_>],
     ) -> Result<Vec<Evaluation>> {
         let mut decisions = Vec::with_capacity(questions.len());
         for batch in questions.chunks(MAX_BATCH) {
@@ -136,13 +131,13 @@ impl Pdp {
     }
 
     /// Evaluates one batch. Returns `None` if its requests must be sent individually.
-    async fn evaluate_batch<H: Host>(&self, host: &H, batch: &[FullQuestion<'_>]) -> Result<Option<Vec<Evaluation>>> {
+    async fn evaluate_batch<H: Host>(&self, host: &H, batch: &[Question<'_>]) -> Result<Option<Vec<Evaluation>>> {
         let ([first, _, ..], Some(target)) = (batch, self.endpoints(host).await?.many) else { return Ok(None) };
         if question::is_ambiguous(batch) {
             return Ok(None);
         }
         let body = question::many(batch, self.settings.has_opaque_ids)?;
-        let response = self.post(host, &target, body, &first.question).await?;
+        let response = self.post(host, &target, body, first).await?;
         // Without a discovery document, only this shows that the PDP has no batch endpoint.
         if matches!(response.status(), 404 | 405 | 501) {
             return Ok(None);

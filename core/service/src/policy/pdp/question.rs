@@ -37,8 +37,7 @@ use crate::purpose::Purpose;
 /// ```
 ///
 /// Missing values are omitted, never null. The secret's attributes appear both in `context` and in the resource's
-/// `properties` (section 5.2.1), since Cerbos does not expose `context` to its conditions. An
-/// [`Enforcer`](crate::Enforcer) also sends the attribute `owner_issuer`.
+/// `properties` (section 5.2.1), since Cerbos does not expose `context` to its conditions.
 ///
 /// `resource.id` identifies the whole secret, so that a denial covers all its keys and versions. With
 /// `PDP_RESOURCE_ID=sha256` it is the hash of that URI, and the URI moves to the `uri` property.
@@ -64,6 +63,9 @@ pub struct ResourceAttributes {
     /// The secret's owner, which defaults to the subject that created it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
+    /// The issuer of the caller that created the secret or last set its owner.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub owner_issuer: Option<String>,
     /// The subject that wrote the first version.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub created_by: Option<String>,
@@ -75,8 +77,7 @@ pub struct ResourceAttributes {
 /// Everything that a decision needs to know about a secret.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Attributes {
-    pub basic: ResourceAttributes,
-    pub owner_issuer: Option<String>,
+    pub resource: ResourceAttributes,
     /// Whether the secret has neither a version nor an owner, so that its first writer will own it.
     pub is_new: bool,
 }
@@ -85,26 +86,18 @@ impl Attributes {
     /// Extracts the attributes from a secret's `custom_metadata`.
     pub fn of(metadata: &BTreeMap<String, String>) -> Self {
         let of = |key: &str| metadata.get(key).cloned();
-        let basic =
-            ResourceAttributes { owner: of("owner"), created_by: of("created_by"), created_at: of("created_at") };
-        Self { basic, owner_issuer: of("owner_issuer"), is_new: false }
+        let resource = ResourceAttributes {
+            owner: of("owner"),
+            owner_issuer: of("owner_issuer"),
+            created_by: of("created_by"),
+            created_at: of("created_at"),
+        };
+        Self { resource, is_new: false }
     }
 
     /// Returns the attributes of a secret that doesn't exist.
     pub fn missing() -> Self {
         Self { is_new: true, ..Self::default() }
-    }
-}
-
-/// A [`Question`] with the owner's issuer. Applications construct the public structs, so those can't gain a field.
-pub(crate) struct FullQuestion<'a> {
-    pub question: Question<'a>,
-    pub owner_issuer: Option<String>,
-}
-
-impl<'a> From<Question<'a>> for FullQuestion<'a> {
-    fn from(question: Question<'a>) -> Self {
-        Self { question, owner_issuer: None }
     }
 }
 
@@ -115,10 +108,9 @@ pub(crate) fn parts(uri: &str) -> (&str, Option<&str>, Option<&str>) {
 }
 
 /// Encodes an AuthZEN evaluation, omitting missing values. If `has_opaque_id` is set, the resource ID is hashed.
-fn evaluation(question: &FullQuestion<'_>, has_opaque_id: bool) -> Value {
-    let FullQuestion { question, owner_issuer } = question;
+fn evaluation(question: &Question<'_>, has_opaque_id: bool) -> Value {
     let Question { tenant_id, caller, purpose, resource, attributes } = question;
-    let ResourceAttributes { owner, created_by, created_at } = attributes;
+    let ResourceAttributes { owner, owner_issuer, created_by, created_at } = attributes;
     // The member names come from RFC 9449 and RFC 8705.
     let sender_key = caller.sender_key.as_ref().map(|key| match key {
         SenderKey::Jkt(thumbprint) => json!({"jkt": thumbprint}),
@@ -163,21 +155,21 @@ fn evaluation(question: &FullQuestion<'_>, has_opaque_id: bool) -> Value {
 }
 
 /// Encodes the body of a single evaluation request.
-pub(super) fn one(question: &FullQuestion<'_>, has_opaque_id: bool) -> Result<Zeroizing<Vec<u8>>> {
+pub(super) fn one(question: &Question<'_>, has_opaque_id: bool) -> Result<Zeroizing<Vec<u8>>> {
     body(&evaluation(question, has_opaque_id))
 }
 
 /// Returns `true` if two requests give the same secret different properties.
-pub(super) fn is_ambiguous(questions: &[FullQuestion<'_>]) -> bool {
+pub(super) fn is_ambiguous(questions: &[Question<'_>]) -> bool {
     let mut seen = BTreeMap::new();
-    questions.iter().any(|FullQuestion { question, owner_issuer }| {
-        let described = (question.resource, &question.attributes, owner_issuer);
+    questions.iter().any(|question| {
+        let described = (question.resource, &question.attributes);
         *seen.entry(parts(question.resource).0).or_insert(described) != described
     })
 }
 
 /// Encodes the body of a batch request. Each evaluation is self-contained, which keeps the PDP's log readable.
-pub(super) fn many(questions: &[FullQuestion<'_>], has_opaque_id: bool) -> Result<Zeroizing<Vec<u8>>> {
+pub(super) fn many(questions: &[Question<'_>], has_opaque_id: bool) -> Result<Zeroizing<Vec<u8>>> {
     let all: Vec<_> = questions.iter().map(|question| evaluation(question, has_opaque_id)).collect();
     body(&json!({"evaluations": all}))
 }
