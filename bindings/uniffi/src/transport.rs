@@ -17,12 +17,8 @@ const MAX_SNAPSHOT_BYTES: usize = 512 * 1024 * 1024;
 const PROXY_ADVICE: &str = "check the address and that the server is running; HTTPS_PROXY is set, so configure that \
                             proxy on the OkHttpClient or URLSession if the server is only reachable through it";
 
-/// How OkHttp and libcurl report a 407 response to `CONNECT`. [`FailureKind`] can't get a variant for it, because that
-/// would break applications that match on all of them.
+/// How OkHttp and libcurl report a 407 response to `CONNECT`.
 const PROXY_DENIED: [&str; 2] = ["Failed to authenticate with proxy", "CONNECT tunnel failed, response 407"];
-
-/// The reason with which URLSessionTransport.swift refuses a request on Linux. It stands in for a [`FailureKind`] too.
-const DELEGATE_IGNORED: &str = "Linux's URLSession would ignore the transport's delegate, and any pins that it checks";
 
 const DELEGATE_ADVICE: &str = "pass a delegate only on Apple's platforms; on Linux, the system's trust store decides";
 
@@ -114,6 +110,8 @@ pub enum FailureKind {
     Timeout,
     /// The application's code failed, such as an interceptor. The request isn't retried.
     Application,
+    /// `URLSessionTransport` has a delegate, which Linux's URLSession would ignore. Nothing was sent.
+    DelegateIgnored,
 }
 
 /// Sends one of core's requests through `transport`.
@@ -187,7 +185,6 @@ impl From<TransportError> for Failure {
             FailureKind::Connect => http::FailureKind::Connect,
             FailureKind::Tls => http::FailureKind::Tls,
             FailureKind::NotTls => http::FailureKind::NotTls,
-            FailureKind::BeforeSend if reason == DELEGATE_IGNORED => http::FailureKind::Misconfigured,
             FailureKind::BeforeSend => http::FailureKind::BeforeSend,
             FailureKind::NotHttp => http::FailureKind::NotHttp,
             FailureKind::AfterSend => http::FailureKind::AfterSend,
@@ -195,6 +192,7 @@ impl From<TransportError> for Failure {
             FailureKind::TooLarge => http::FailureKind::TooLarge,
             FailureKind::Timeout => http::FailureKind::Timeout,
             FailureKind::Application => http::FailureKind::Caller,
+            FailureKind::DelegateIgnored => http::FailureKind::Misconfigured,
         };
         Self::new(kind, reason)
     }

@@ -40,9 +40,8 @@ public final class URLSessionTransport: Transport {
         }
         #if canImport(FoundationNetworking)
             guard delegate == nil else {
-                // transport.rs reports exactly this reason as INVALID_SETTING.
                 let reason = "Linux's URLSession would ignore the transport's delegate, and any pins that it checks"
-                session = .failure(.Failed(kind: .beforeSend, reason: reason))
+                session = .failure(.Failed(kind: .delegateIgnored, reason: reason))
                 return
             }
         #endif
