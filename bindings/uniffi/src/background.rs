@@ -1,9 +1,8 @@
 //! Runs background tasks on one thread. It is a native thread, so it doesn't keep the process alive.
 
 use std::fmt::Display;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::AssertUnwindSafe;
 use std::sync::{Mutex, PoisonError};
-use std::time::Duration;
 
 use baokit_core::{Code, Error, Result};
 use futures_executor::ThreadPool;
@@ -26,12 +25,6 @@ pub(crate) fn start() -> Result<ThreadPool> {
     }
     let thread = ThreadPool::builder().pool_size(1).name_prefix("baokit-upkeep-").create().map_err(start_failed)?;
     Ok(slot.insert(thread).clone())
-}
-
-/// Starts the thread of the mobile build's timers, if necessary. futures-timer reports a failure only by panicking.
-pub(crate) fn start_timers() -> Result<()> {
-    let polled = catch_unwind(|| futures_timer::Delay::new(Duration::ZERO).now_or_never());
-    polled.map(drop).map_err(|_| start_failed("the system refused it"))
 }
 
 pub(crate) fn start_failed(cause: impl Display) -> Error {

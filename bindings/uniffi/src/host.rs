@@ -6,14 +6,10 @@ use std::time::Duration;
 use baokit_core::config::{DpopKey, Origin};
 use baokit_core::http::{Failure, FailureKind, Request, Response};
 use baokit_core::identity::AwsCredentials;
-#[cfg(feature = "rust-transport")]
-use baokit_core::identity::IdentityRequest;
 use baokit_core::{Code, Error, Host, Notice, Now, Result, Settings};
 use secrecy::SecretString;
 
-use crate::background;
-#[cfg(feature = "rust-transport")]
-use crate::runtime;
+use crate::runtime::{Runtime, RustTransport};
 use crate::transport::{self, Transport};
 
 /// Returns `true` if this build can send requests without a [`Transport`]. The mobile build can't.
@@ -29,16 +25,13 @@ pub(crate) struct FfiHost {
     /// The signer and the observer, until the client is closed. Core has only weak references to them: a garbage
     /// collector can't see ours, so one that refers to its client would keep both alive forever.
     callbacks: Arc<Mutex<Vec<Box<dyn Send>>>>,
-    #[cfg(feature = "rust-transport")]
-    runtime: tokio::runtime::Handle,
+    runtime: Runtime,
 }
 
 #[derive(Clone)]
 enum Io {
     App(Closable),
-    /// Its futures need tokio, which runs on a background thread.
-    #[cfg(feature = "rust-transport")]
-    Rust(baokit::NativeHost),
+    Rust(RustTransport),
 }
 
 /// A transport, until the client is closed. Each request in flight holds its own reference.
@@ -77,25 +70,9 @@ impl FfiHost {
                               OkHttpClient or URLSession instead";
                 return Err(Error::new(Code::InvalidSetting).about(setting.to_owned()).because(reason));
             }
-            #[cfg(feature = "rust-transport")]
-            (None, _) => Io::Rust(baokit::NativeHost::new(settings)?),
-            #[cfg(not(feature = "rust-transport"))]
-            (None, _) => {
-                let reason = "the mobile library has no HTTP stack of its own";
-                return Err(Error::new(Code::MissingSetting).about("transport").because(reason));
-            }
+            (None, _) => RustTransport::new(settings).map(Io::Rust)?,
         };
-        // Start the timers' thread now, because `sleep` can't report a failure.
-        if !has_rust_transport() {
-            background::start_timers()?;
-        }
-        Ok(Self {
-            io,
-            dpop_key: settings.dpop_key().cloned(),
-            callbacks: Arc::default(),
-            #[cfg(feature = "rust-transport")]
-            runtime: runtime::start().map_err(background::start_failed)?,
-        })
+        Ok(Self { io, dpop_key: settings.dpop_key().cloned(), callbacks: Arc::default(), runtime: Runtime::start()? })
     }
 
     /// Keeps `callback` alive until the client is closed.
@@ -111,8 +88,7 @@ impl FfiHost {
         drop(callbacks);
         match &self.io {
             Io::App(transport) => transport.close(),
-            #[cfg(feature = "rust-transport")]
-            Io::Rust(host) => host.disconnect(),
+            Io::Rust(transport) => transport.disconnect(),
         }
     }
 }
@@ -136,59 +112,30 @@ impl Host for FfiHost {
     async fn send(&self, request: Request) -> Result<Response, Failure> {
         match &self.io {
             Io::App(app) => transport::send(app.get()?.as_ref(), &request).await,
-            #[cfg(feature = "rust-transport")]
-            Io::Rust(host) => {
-                let host = host.clone();
-                runtime::spawn(&self.runtime, async move { host.send(request).await })
-                    .await
-                    .map_err(crate::tls_advice::with_jvm_advice)
-            }
+            Io::Rust(transport) => transport.send(&self.runtime, request).await,
         }
     }
 
     async fn load(&self, path: &str) -> Result<SecretString, Failure> {
         match &self.io {
             Io::App(_) => baokit_os::read_credential(path),
-            #[cfg(feature = "rust-transport")]
-            Io::Rust(host) => {
-                let (host, path) = (host.clone(), path.to_owned());
-                runtime::spawn(&self.runtime, async move { host.load(&path).await }).await
-            }
+            Io::Rust(transport) => transport.load(&self.runtime, path).await,
         }
     }
 
-    // An application's transport may have a proxy or interceptors, so these requests never use it.
+    // An application's transport may have a proxy or interceptors, so these requests never use it. The mobile build
+    // keeps core's default, which fails.
     #[cfg(feature = "rust-transport")]
-    async fn send_identity(&self, request: IdentityRequest) -> Result<Response, Failure> {
-        runtime::spawn(&self.runtime, baokit::NativeHost::send_identity_request(request)).await
+    async fn send_identity(&self, request: baokit_core::identity::IdentityRequest) -> Result<Response, Failure> {
+        self.runtime.send_identity(request).await
     }
 
-    #[cfg(feature = "rust-transport")]
     async fn aws_credentials(&self, metadata_url: Option<&str>) -> Result<AwsCredentials, Failure> {
-        let url = metadata_url.map(str::to_owned);
-        runtime::spawn(&self.runtime, async move { baokit::NativeHost::find_aws_credentials(url.as_deref()).await })
-            .await
+        self.runtime.aws_credentials(metadata_url).await
     }
 
-    #[cfg(not(feature = "rust-transport"))]
-    async fn aws_credentials(&self, _: Option<&str>) -> Result<AwsCredentials, Failure> {
-        let failure = Failure::new(FailureKind::Caller, "the mobile library can't find AWS credentials");
-        Err(failure.with_advice("use AWS's SDK in a JWT function or a login function"))
-    }
-
-    // Also with an application's transport, because futures-timer wakes its thread whenever a timer is set or dropped.
-    #[cfg(feature = "rust-transport")]
     async fn sleep(&self, duration: Duration) {
-        let timer = {
-            let _runtime = self.runtime.enter();
-            tokio::time::sleep(duration)
-        };
-        timer.await;
-    }
-
-    #[cfg(not(feature = "rust-transport"))]
-    async fn sleep(&self, duration: Duration) {
-        futures_timer::Delay::new(duration).await;
+        self.runtime.sleep(duration).await;
     }
 
     async fn dpop_key(&self) -> Result<Option<String>, Failure> {
@@ -213,8 +160,7 @@ impl Host for FfiHost {
                     crate::sender::retire_connections(transport.as_ref(), node);
                 }
             }
-            #[cfg(feature = "rust-transport")]
-            Io::Rust(host) => host.close_idle_connections(node),
+            Io::Rust(transport) => transport.close_idle_connections(node),
         }
     }
 

@@ -34,7 +34,6 @@ mod reference;
 mod results;
 mod rotation;
 mod rotation_steps;
-#[cfg(feature = "rust-transport")]
 mod runtime;
 mod secret;
 mod sender;

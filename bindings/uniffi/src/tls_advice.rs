@@ -1,20 +1,5 @@
 //! The advice for a TLS failure in Kotlin and Swift, where each transport trusts other CAs.
 
-#[cfg(feature = "rust-transport")]
-use baokit_core::http::{Failure, FailureKind};
-
-/// Adds advice to a TLS failure of the desktop jar's built-in transport.
-#[cfg(feature = "rust-transport")]
-pub(crate) fn with_jvm_advice(failure: Failure) -> Failure {
-    if failure.kind() != FailureKind::Tls || failure.known_cause() == Some(baokit_core::Cause::ClientCertificate) {
-        return failure;
-    }
-    failure.with_advice(
-        "the JDK's cacerts isn't used, so pass a private CA's PEM file as caPath (ca_path in a builder; with fromEnv, \
-         OPENBAO_CACERT, or VAULT_CACERT for Vault), or use OkHttpTransport",
-    )
-}
-
 /// Returns the advice for the application's HTTP stack, for a request to `url` on the operating system `os`. For an
 /// `http://` URL, the failure means that the platform forbids cleartext.
 pub(crate) fn tls_advice(os: &str, url: &str) -> &'static str {
