@@ -3,42 +3,42 @@
 
 #[cfg(any(feature = "axum", target_family = "wasm"))]
 pub(crate) mod convert;
-#[cfg(target_family = "wasm")]
-mod edge;
 mod errors;
-#[cfg(not(target_family = "wasm"))]
-mod file_io;
 #[cfg(unix)]
 mod files;
-#[cfg(target_family = "wasm")]
-mod handler;
 mod native;
-#[cfg(not(target_family = "wasm"))]
-mod platform;
-#[cfg(not(target_family = "wasm"))]
-mod queue;
-#[cfg(not(target_family = "wasm"))]
-mod server;
-#[cfg(not(target_family = "wasm"))]
-mod signatures;
 mod sinks;
-#[cfg(not(target_family = "wasm"))]
-#[doc(hidden)]
-pub mod text;
-#[cfg(not(target_family = "wasm"))]
-mod validation;
-#[cfg(not(target_family = "wasm"))]
-mod yaml;
+
+// Documented re-exports keep their `cfg` attributes, from which rustdoc derives the platforms that have them.
+cfg_select! {
+    target_family = "wasm" => {
+        mod edge;
+        mod handler;
+
+        use edge as platform;
+    }
+    _ => {
+        mod file_io;
+        mod platform;
+        mod queue;
+        mod server;
+        mod signatures;
+        #[doc(hidden)]
+        pub mod text;
+        mod validation;
+        mod yaml;
+
+        use tokio::sync::watch;
+        #[doc(hidden)]
+        pub use yaml::parse_yaml;
+    }
+}
 
 use std::ops::Deref;
 use std::sync::Arc;
 
 pub use baokit_service::*;
-#[cfg(not(target_family = "wasm"))]
-use tokio::sync::watch;
 
-#[cfg(target_family = "wasm")]
-use edge as platform;
 #[cfg(all(target_family = "wasm", target_os = "unknown"))]
 pub use edge::Console;
 pub use errors::with_faults;
@@ -60,9 +60,6 @@ pub use sinks::{JsonLines, TracingSink};
 pub use validation::Validation;
 #[cfg(not(target_family = "wasm"))]
 pub use yaml::YamlStrategy;
-#[cfg(not(target_family = "wasm"))]
-#[doc(hidden)]
-pub use yaml::parse_yaml;
 
 use crate::host::NativeHost;
 use crate::keep::AbortOnDrop;

@@ -3,13 +3,13 @@
 //! The file `cluster.json` marks a folder as a cluster's. Any other non-empty folder is rejected and left untouched.
 
 use std::env;
-use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use rustix::fs::{FlockOperation, OFlags, flock};
+use rustix::fs::OFlags;
 use zeroize::Zeroizing;
 
 use crate::files;
@@ -132,12 +132,12 @@ impl Folder {
                 .custom_flags(OFlags::NOFOLLOW.bits().cast_signed())
                 .open(&path)
                 .map_err(|error| Error::file("lock", &path, &error))?;
-            match flock(&file, FlockOperation::NonBlockingLockExclusive) {
+            match file.try_lock() {
                 // `down --delete-data` unlinks the lock file while holding the lock, so check that the path still
                 // refers to the file that was locked.
                 Ok(()) if is_same(&file, &path) => return Ok(Lock { _file: file }),
-                Ok(()) | Err(rustix::io::Errno::WOULDBLOCK) => {}
-                Err(errno) => return Err(Error::file("lock", &path, &errno.into())),
+                Ok(()) | Err(TryLockError::WouldBlock) => {}
+                Err(TryLockError::Error(error)) => return Err(Error::file("lock", &path, &error)),
             }
             if !poller.wait().await {
                 return Err(Error::new(

@@ -570,7 +570,7 @@ async fn cluster_problems_are_reported_with_advice() {
     first.kill().unwrap();
     first.wait().unwrap();
     let lock = fs::File::open(dir.file(".ha-cluster.lock")).unwrap();
-    rustix::fs::flock(&lock, rustix::fs::FlockOperation::LockExclusive).unwrap();
+    lock.lock().unwrap();
     for command in ["up", "down"] {
         dir.run([command]).fails_with(&["another ha-cluster command is running", "wait until it is done"]);
     }

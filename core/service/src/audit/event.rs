@@ -222,8 +222,7 @@ fn bound(text: &mut String) {
     let clean: String = text.chars().map(|c| if is_unsafe(c) { char::REPLACEMENT_CHARACTER } else { c }).collect();
     *text = clean;
     if text.len() > MAX_TEXT {
-        let end = (0..=MAX_TEXT - ELLIPSIS.len_utf8()).rev().find(|end| text.is_char_boundary(*end));
-        text.truncate(end.unwrap_or_default());
+        text.truncate(text.floor_char_boundary(MAX_TEXT - ELLIPSIS.len_utf8()));
         text.push(ELLIPSIS);
         text.shrink_to_fit();
     }

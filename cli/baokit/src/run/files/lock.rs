@@ -1,12 +1,11 @@
 //! Tells a file that a killed baokit left behind from a file of the user or of a running baokit.
 
-use std::fs::{self, File, Metadata};
+use std::fs::{self, File, Metadata, TryLockError};
 use std::io::{self, ErrorKind, Read};
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{FlockOperation, Mode, OFlags, flock};
-use rustix::io::Errno;
+use rustix::fs::{Mode, OFlags};
 
 const MAX_STAMP: u64 = 256;
 
@@ -26,8 +25,8 @@ impl Lock {
         if !metadata.is_file() || metadata.uid() != rustix::process::geteuid().as_raw() {
             return Err(io::Error::other(format!("{} isn't this user's lock file; remove it", path.display())));
         }
-        match flock(&file, FlockOperation::NonBlockingLockExclusive) {
-            Err(Errno::WOULDBLOCK) => return Err(ErrorKind::ResourceBusy.into()),
+        match file.try_lock() {
+            Err(TryLockError::WouldBlock) => return Err(ErrorKind::ResourceBusy.into()),
             result => result?,
         }
         let (lock, mut recorded) = (Self { path, file }, String::new());
