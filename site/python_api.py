@@ -4,8 +4,6 @@ mkdocstrings loads this file as an extension. As a script, `python_api.py FOLDER
 the public items that have no description, one per line, after their file.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The OpenBao operations that app.py needs, implemented with baokit."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from baokit.crudservice import OpenBaoVaultStrategy, RotationController, VaultService

@@ -1,7 +1,5 @@
 """The same operations with hvac. It uses one node and doesn't retry, so elections cause errors and stale reads."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

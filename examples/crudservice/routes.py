@@ -1,7 +1,5 @@
 """Custom routes built on the three functions in by_baokit.py or by_hvac.py."""
 
-from __future__ import annotations
-
 import os
 from types import ModuleType
 from typing import Any

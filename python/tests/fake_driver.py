@@ -1,7 +1,5 @@
 """A database driver whose server is down. Like real ones, it has the password in several frames and exceptions."""
 
-from __future__ import annotations
-
 import sqlite3
 
 passwords: list[str] = []

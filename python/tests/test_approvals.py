@@ -1,7 +1,5 @@
 """Requests that a control group defers, on a real server: through the client, hvac and `baokit.crudservice`."""
 
-from __future__ import annotations
-
 import asyncio
 import pickle
 from collections.abc import Iterator

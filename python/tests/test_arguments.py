@@ -1,7 +1,5 @@
 """timedelta and path arguments, and error messages for common mistakes."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import subprocess

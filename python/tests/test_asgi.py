@@ -1,7 +1,5 @@
 """The Secrets API in FastAPI and under uvicorn."""
 
-from __future__ import annotations
-
 import asyncio
 import http.client
 import json

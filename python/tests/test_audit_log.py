@@ -1,7 +1,5 @@
 """Where audit events go for each logging setup. Each case has its own process, because pytest installs handlers."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """The read cache and its two settings."""
 
-from __future__ import annotations
-
 from baokit import Client
 from baokit.testing import DevServer
 

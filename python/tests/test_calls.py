@@ -1,7 +1,5 @@
 """Python-specific behaviour that the vectors don't cover, such as result types and token revocation on close."""
 
-from __future__ import annotations
-
 import asyncio
 import copy
 import dataclasses

@@ -1,7 +1,5 @@
 """A client releases its callbacks when it is closed or unreachable, and not while anything can still call them."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import time

@@ -1,7 +1,5 @@
 """`if`, `==`, `!=` and `hash` on secrets give the result for their values."""
 
-from __future__ import annotations
-
 from collections import UserDict, UserString, defaultdict
 from collections.abc import Hashable
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """Logins from functions, identity tokens, AWS and files. Every identity request goes to a mock on 127.0.0.1."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

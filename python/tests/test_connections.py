@@ -1,7 +1,5 @@
 """A write succeeds, and is sent once, after the server has closed the idle connection. Closing a client closes its own."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 Django's cases are in tests/frameworks/django.
 """
 
-from __future__ import annotations
-
 import asyncio
 import importlib
 import inspect

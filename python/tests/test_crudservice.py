@@ -1,7 +1,5 @@
 """`baokit.crudservice` behaves as CRUDService expects."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

@@ -1,7 +1,5 @@
 """Transit and PKI on a real server, and the Python types of their arguments and results."""
 
-from __future__ import annotations
-
 import asyncio
 import pickle
 import time

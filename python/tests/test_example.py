@@ -1,7 +1,5 @@
 """examples/crudservice behaves the same with the Secrets API, with its own routes on baokit, and with hvac."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """The fixture `baokit_server` in a developer's shell, whose variables name another server."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Clearing baokit's frames leaves the application's alone, and decorated functions still look like the originals."""
 
-from __future__ import annotations
-
 import asyncio
 import copy
 import gc

@@ -1,7 +1,5 @@
 """hvac behaves the same with baokit's adapter as with its own."""
 
-from __future__ import annotations
-
 import copy
 import os
 import pickle

@@ -1,7 +1,5 @@
 """The hvac adapter with several URLs on a real Raft cluster, and requests that must not be retried."""
 
-from __future__ import annotations
-
 import json
 import socketserver
 import tarfile

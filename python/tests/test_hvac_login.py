@@ -1,7 +1,5 @@
 """hvac through a baokit client that logs in, and in tests that mock requests."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import warnings

@@ -1,7 +1,5 @@
 """The hvac adapter either applies or rejects each TLS argument."""
 
-from __future__ import annotations
-
 import os
 import ssl
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The pydantic-settings source."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import pytest

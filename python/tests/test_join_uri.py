@@ -1,7 +1,5 @@
 """`join_uri`, with the cases that all languages share."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Kept credentials and `keep_token_alive`: iteration, closing, interpreter exit and `fork()`."""
 
-from __future__ import annotations
-
 import asyncio
 import dataclasses
 import inspect

@@ -1,7 +1,5 @@
 """The schemes openbao+kv1 and openbao+lease."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Annotated
 

@@ -1,7 +1,5 @@
 """Login methods that are only available in code: token callback, userpass, wrapped secret ID and inline authentication."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """`python -m baokit` prints the expected output and no credentials."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """unittest.mock works with the client classes."""
 
-from __future__ import annotations
-
 import ast
 import asyncio
 import inspect

@@ -1,7 +1,5 @@
 """pydantic models whose fields have types that JSON lacks."""
 
-from __future__ import annotations
-
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from enum import Enum

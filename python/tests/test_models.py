@@ -1,7 +1,5 @@
 """pydantic models as values: unset and computed fields in a patch, and aliases."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """`is_not_found` and `server_status`, on every kind of error."""
 
-from __future__ import annotations
-
 import asyncio
 import pickle
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """`observe` and `stats`, without a telemetry library."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import os

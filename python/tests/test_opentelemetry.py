@@ -1,7 +1,5 @@
 """`baokit.opentelemetry`, with the real SDK and in-memory exporters."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import dataclasses

@@ -1,7 +1,5 @@
 """Secret operations by URI and by path, blocking and async, against the dev server and real OpenBao."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """Each program in README.md runs as it stands there, and prints what its comments say."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -3,8 +3,6 @@
 The cases for all resolvers also run in pydantic's source.
 """
 
-from __future__ import annotations
-
 import copy
 import json
 import logging

@@ -1,7 +1,5 @@
 """`via_secrets_api`: its callbacks and settings, against a mock service. tests/parity uses the real one."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import json

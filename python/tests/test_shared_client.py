@@ -1,7 +1,5 @@
 """`baokit.crudservice` and `baokit.asgi` share one client, which an application can set, reset and observe."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """Calls from `__del__` during interpreter shutdown, when `import` no longer works."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The SQLAlchemy helper with the dev server and a fake database. tests/pools runs it on PostgreSQL."""
 
-from __future__ import annotations
-
 import sqlite3
 import threading
 import time

@@ -1,7 +1,5 @@
 """`rotate_applied` with plain and async steps, on both clients."""
 
-from __future__ import annotations
-
 import asyncio
 import copy
 import json

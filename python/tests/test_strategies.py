@@ -1,7 +1,5 @@
 """Assigning or copying `VaultService.strategies` never makes one tenant read another's secret. See also tests/tenants."""
 
-from __future__ import annotations
-
 import asyncio
 import copy
 from collections.abc import Callable

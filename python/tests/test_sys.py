@@ -1,7 +1,5 @@
 """Administrative operations against the dev server, real OpenBao, or canned responses."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import json

@@ -1,7 +1,5 @@
 """`resolve_references` and the pydantic source revoke the login of a client that they created."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import Annotated
 

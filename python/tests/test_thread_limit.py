@@ -1,7 +1,5 @@
 """At the thread limit, calls fail with an error, and everything works again afterwards."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """User-defined classes as values, and calls that are never awaited."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import os

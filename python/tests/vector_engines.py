@@ -1,7 +1,5 @@
 """The vector ops for engines, kept credentials, `read_many`, `watch`, `rotate_with` and `rotate_applied`."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor

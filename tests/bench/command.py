@@ -6,8 +6,6 @@
 The commands take turns in shuffled order, so that the machine's load affects them equally. The ratios have no limits.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import random

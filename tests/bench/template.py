@@ -6,8 +6,6 @@
 Every placeholder names another key. It fails if the ratio exceeds 20; a quadratic cost would make it 100.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

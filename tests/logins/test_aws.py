@@ -3,8 +3,6 @@
 The signed request is never sent: both libraries are called in this process, which refuses to open connections.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import os

@@ -4,8 +4,6 @@ OpenBao, EC2's metadata service, ECS, STS and single sign-on are one mock on 127
 AWS_CONTAINER_CREDENTIALS_RELATIVE_URI or a refresh token for single sign-on: their addresses can't be changed.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

@@ -3,8 +3,6 @@
 tests/lib/part_vault.py names the binaries in BAOKIT, BAOKIT_OPENBAO (the launcher) and REAL_VAULT.
 """
 
-from __future__ import annotations
-
 import http.client
 import json
 import os

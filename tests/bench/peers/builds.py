@@ -1,7 +1,5 @@
 """Builds baokit as it is released, and installs the peers."""
 
-from __future__ import annotations
-
 import compileall
 import shutil
 from functools import cache

@@ -1,7 +1,5 @@
 """Runs a real three-node cluster behind HAProxy."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import shutil

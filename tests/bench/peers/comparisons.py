@@ -1,7 +1,5 @@
 """The ratios that summarise a run: baokit against its peers, and large workloads against small ones."""
 
-from __future__ import annotations
-
 from statistics import median
 from typing import TYPE_CHECKING, Any
 

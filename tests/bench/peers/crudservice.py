@@ -1,7 +1,5 @@
 """Measures the CPU time that a FastAPI service spends on a checked read and rotation, with hvac and with baokit."""
 
-from __future__ import annotations
-
 import time
 from contextlib import ExitStack
 from operator import truediv

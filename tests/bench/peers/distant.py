@@ -1,7 +1,5 @@
 """Measures how long Node takes to read 30 secrets from a cluster that is 100 ms away."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from statistics import median
 

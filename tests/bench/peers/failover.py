@@ -5,8 +5,6 @@ a read, and also a value for a write, with tabs between them. It replies with th
 new version, or `failed` and the error.
 """
 
-from __future__ import annotations
-
 import random
 import threading
 import time

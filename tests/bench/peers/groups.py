@@ -1,7 +1,5 @@
 """The groups of clients that are compared with each other, and how to start them."""
 
-from __future__ import annotations
-
 import subprocess
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ baokit calls `read_many`, and the peers read in a loop. Each program prints the 
 that its connections and memory can be inspected.
 """
 
-from __future__ import annotations
-
 import time
 from statistics import mean, median
 from typing import Any, NamedTuple

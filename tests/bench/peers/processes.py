@@ -6,8 +6,6 @@ seconds that the job took, and the sum of the lengths of the tokens or lists tha
 It keeps a client for each operation and number of lanes, so that a workload doesn't inherit another's connection pool.
 """
 
-from __future__ import annotations
-
 import os
 import select
 import socket

@@ -1,7 +1,5 @@
 """The command lines and environments of each language's programs."""
 
-from __future__ import annotations
-
 import shutil
 import sys
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Measures reads through a real three-node cluster behind HAProxy: their time, and how often they are stale."""
 
-from __future__ import annotations
-
 import time
 from contextlib import ExitStack
 from itertools import count

@@ -1,7 +1,5 @@
 """Measures the rotation of one key on the cluster, beside hvac: its requests, Raft entries and time."""
 
-from __future__ import annotations
-
 import json
 import time
 from contextlib import ExitStack

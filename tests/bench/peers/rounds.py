@@ -1,7 +1,5 @@
 """Measures one group: its clients take turns in many short rounds."""
 
-from __future__ import annotations
-
 import time
 from collections import defaultdict
 from contextlib import ExitStack

@@ -1,7 +1,5 @@
 """Builds and measures the selected parts, and prints the results. If a part fails, the others still run."""
 
-from __future__ import annotations
-
 import os
 import platform
 import resource

@@ -1,7 +1,5 @@
 """Measures what each client adds to an installation, with its dependencies."""
 
-from __future__ import annotations
-
 import shutil
 import tempfile
 from importlib.metadata import distributions

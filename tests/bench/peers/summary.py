@@ -1,7 +1,5 @@
 """Reduces samples to the figures of a run, and compares two runs."""
 
-from __future__ import annotations
-
 from operator import truediv
 from statistics import mean, median, quantiles
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Measures how long it takes to read all secrets below a folder, from a cluster that is 100 ms away."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import time

@@ -1,7 +1,5 @@
 """One real PostgreSQL and one real OpenBao for all tests."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """The backend in one process: settings, revocations, forks, migrations and outages."""
 
-from __future__ import annotations
-
 import multiprocessing
 import os
 import threading

@@ -1,7 +1,5 @@
 """Runs the commands of docs/guide/django.md: the example under `gunicorn --preload`, while its users are replaced."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -3,8 +3,6 @@
 It imports the modules of tests/pools/harness, which must be on PYTHONPATH.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -5,8 +5,6 @@ No client may see an error, and the cluster must hold every acknowledged write a
 and client. See README.md in this directory for the build steps.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import json

@@ -4,8 +4,6 @@ Prints the number of failed calls and wrong reads per client. Exits with 1 if ba
 See README.md in this directory for usage.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

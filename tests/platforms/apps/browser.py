@@ -1,7 +1,5 @@
 """Confirms a device sign-in as a user would in a browser. Arguments: the address, the user, and a cookie file."""
 
-from __future__ import annotations
-
 import re
 import sys
 import urllib.request

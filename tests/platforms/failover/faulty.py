@@ -1,7 +1,5 @@
 """Wraps a driver and plants three bugs in it, which the checker must report. The arguments are the driver's command."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import threading

@@ -4,8 +4,6 @@ HTTP libraries tend to retry when a reused connection closes without a response.
 drops the connection, so such a retry would apply the change twice.
 """
 
-from __future__ import annotations
-
 import argparse
 import itertools
 import os

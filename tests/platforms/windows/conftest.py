@@ -1,7 +1,5 @@
 """The fixtures of the suite `windows`. tests/lib/part_windows.py sets the variables that start with TEST_."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 

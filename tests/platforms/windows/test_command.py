@@ -1,7 +1,5 @@
 """baokit.exe: variable names, exit codes, descendants and files."""
 
-from __future__ import annotations
-
 import _winapi
 import json
 import os

@@ -1,7 +1,5 @@
 """The jar that `bindings/uniffi/build kotlin --target` builds, on a JVM for Windows."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

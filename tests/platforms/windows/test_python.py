@@ -1,7 +1,5 @@
 """The Python package on Windows."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import sys

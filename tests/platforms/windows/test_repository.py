@@ -1,7 +1,5 @@
 """What a clone tells a developer on Windows."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

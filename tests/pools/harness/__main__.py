@@ -1,7 +1,5 @@
 """Runs connection pools on real PostgreSQL while leases and tokens expire, leaders are killed and leases are revoked."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import shlex

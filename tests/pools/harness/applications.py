@@ -1,7 +1,5 @@
 """Runs psql with only `DATABASE_URL`, and nginx with a template and a certificate, while their secrets are replaced."""
 
-from __future__ import annotations
-
 import argparse
 import http.client
 import os

@@ -1,7 +1,5 @@
 """Checks that every pool has the behaviour that docs/guide/database.md describes, and runs the migration recipes."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import shlex

@@ -1,7 +1,5 @@
 """Connects OpenBao's database engine to PostgreSQL, and creates roles."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:

@@ -1,7 +1,5 @@
 """Checks pools on MariaDB: across replacements, after a revocation, and with a credential that expires in an outage."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import pwd

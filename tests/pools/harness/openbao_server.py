@@ -1,7 +1,5 @@
 """A real OpenBao: one server in dev mode, or a cluster of three nodes."""
 
-from __future__ import annotations
-
 import json
 import os
 import ssl

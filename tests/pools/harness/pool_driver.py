@@ -1,7 +1,5 @@
 """Sends queries to a driver, and records their results. ../README.md describes the protocol."""
 
-from __future__ import annotations
-
 import select
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """A temporary PostgreSQL server on 127.0.0.1."""
 
-from __future__ import annotations
-
 import os
 import re
 import secrets

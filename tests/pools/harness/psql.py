@@ -1,7 +1,5 @@
 """Runs an unmodified psql under `baokit run` with a leased user, while leaders are killed and the lease is replaced."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import subprocess

@@ -4,8 +4,6 @@ The first line is the control server's address. There, `POST /http` and `POST /h
 and `GET /URL` returns its events. A request's path selects the response; on an unknown path, the server never responds.
 """
 
-from __future__ import annotations
-
 import json
 import socket
 import ssl
