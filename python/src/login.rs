@@ -15,23 +15,51 @@ use crate::values::secret_value;
 
 const CODE: Code = Code::InvalidSetting;
 
-/// The keywords that take a login function.
-pub const KEYWORDS: [&str; 2] = ["login", "jwt"];
+/// A keyword that takes a login function.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Keyword {
+    Login,
+    Jwt,
+}
+
+impl Keyword {
+    pub const ALL: [Self; 2] = [Self::Login, Self::Jwt];
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Login => "login",
+            Self::Jwt => "jwt",
+        }
+    }
+
+    /// Returns `true` if the keyword `other` may be passed along with this one.
+    fn allows(self, other: &str) -> bool {
+        match other {
+            "login" | "jwt" => other == self.name(),
+            "auth_method" | "auth_role" | "auth_mount" => self == Self::Jwt,
+            "auth_namespace" | "inline" | "keep_token_alive" => true,
+            _ => !SETTINGS.iter().any(|setting| setting.name == other && setting.group == Group::Login),
+        }
+    }
+}
 
 /// The application's function, and the keyword that it was passed as.
-pub struct Function(&'static str, Py<PyAny>);
+pub struct Function {
+    pub keyword: Keyword,
+    callable: Py<PyAny>,
+}
 
 impl Function {
     /// Checks that the argument is callable.
-    pub fn read(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<Self> {
-        let (name, expected) = match label {
-            "jwt" => ("jwt", "a function that returns a JWT (pass a string as id_token)"),
-            _ => ("login", "a function that returns (path, body)"),
+    pub fn read(keyword: Keyword, value: &Bound<'_, PyAny>, code: Code) -> PyResult<Self> {
+        let expected = match keyword {
+            Keyword::Login => "a function that returns (path, body)",
+            Keyword::Jwt => "a function that returns a JWT (pass a string as id_token)",
         };
         if !value.is_callable() {
-            return Err(wrong_type(name, expected, value, code));
+            return Err(wrong_type(keyword.name(), expected, value, code));
         }
-        Ok(Self(name, value.clone().unbind()))
+        Ok(Self { keyword, callable: value.clone().unbind() })
     }
 
     /// Makes the function the credential. Fails if one of the `given` keywords belongs to another login.
@@ -42,13 +70,13 @@ impl Function {
         mut given: impl Iterator<Item = &'a str>,
         callbacks: &mut Callbacks,
     ) -> PyResult<SettingsBuilder> {
-        if let Some(other) = given.find(|name| *name != self.0 && !self.allows(name)) {
+        if let Some(other) = given.find(|name| !self.keyword.allows(name)) {
             let reason = format!("{other} belongs to another login: remove one of them");
-            return Err(raise(py, Error::new(CODE).about(self.0).because(reason)));
+            return Err(raise(py, Error::new(CODE).about(self.keyword.name()).because(reason)));
         }
         // Drop its exceptions: a traceback would print their messages, which may contain a credential.
-        let (function, causes) = (self.1.into_bound(py), &Causes::default());
-        if self.0 == "jwt" {
+        let (function, causes) = (self.callable.into_bound(py), &Causes::default());
+        if self.keyword == Keyword::Jwt {
             let callback = callbacks.add("TokenCallback", function, causes)?;
             return Ok(builder.jwt_from(move || callback.clone().call::<String>(None)));
         }
@@ -57,19 +85,6 @@ impl Function {
             let returned = callback.clone().call::<Returned>(None);
             async { returned.await.and_then(|it| it.0) }
         }))
-    }
-
-    fn allows(&self, keyword: &str) -> bool {
-        match keyword {
-            "login" | "jwt" => false,
-            "auth_method" | "auth_role" | "auth_mount" => self.0 == "jwt",
-            "auth_namespace" | "inline" | "keep_token_alive" => true,
-            _ => !SETTINGS.iter().any(|setting| setting.name == keyword && setting.group == Group::Login),
-        }
-    }
-
-    pub fn keyword(&self) -> &'static str {
-        self.0
     }
 }
 

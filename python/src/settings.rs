@@ -71,7 +71,7 @@ pub fn for_secrets_api(
     let py = function.py();
     let keywords = Keywords::new(py, keywords);
     let names = SETTINGS.iter().filter(|setting| !setting.applies_to_secrets_api()).map(|setting| setting.name);
-    for name in names.chain(login::KEYWORDS) {
+    for name in names.chain(login::Keyword::ALL.map(login::Keyword::name)) {
         if keywords.remaining.get_item(name)?.is_some_and(|value| !value.is_none()) {
             let message = format!("{name} doesn't apply to a Secrets API client: remove it");
             return Err(with_code::<PyTypeError>(py, message, CODE));
@@ -99,8 +99,8 @@ fn builder(
     let mounts = keywords.take("allowed_mounts", strings)?;
     let revokes = keywords.take("revoke_on_close", flag)?.unwrap_or_default();
     let mut logins = Vec::new();
-    for name in login::KEYWORDS {
-        logins.extend(keywords.take(name, login::Function::read)?);
+    for keyword in login::Keyword::ALL {
+        logins.extend(keywords.take(keyword.name(), |_, value, code| login::Function::read(keyword, value, code))?);
     }
     let mut options = Vec::new();
     for setting in SETTINGS.iter().filter(|setting| setting.is_option() && setting.group != Group::Internal) {
@@ -108,7 +108,7 @@ fn builder(
     }
     keywords.require_end()?;
     let given = options.iter().map(|(name, _)| *name).chain(function.as_ref().map(|_| "token"));
-    let given: Vec<_> = given.chain(logins.iter().map(login::Function::keyword)).collect();
+    let given: Vec<_> = given.chain(logins.iter().map(|login| login.keyword.name())).collect();
     let lookup = |key: &str| env.map_or(Ok(None), |env| value_of(env, key));
     let builder = SettingsBuilder::from_environment(provider.as_deref(), lookup)?;
     let mut builder = builder.has_environment(env.is_some()).options(options);
@@ -177,7 +177,11 @@ impl<'py> Keywords<'py> {
         Self { remaining: keywords.unwrap_or_else(|| PyDict::new(py)), known: RefCell::default() }
     }
 
-    pub fn take<T>(&self, name: &'static str, read: Converter<T>) -> PyResult<Option<T>> {
+    pub fn take<T>(
+        &self,
+        name: &'static str,
+        read: impl FnOnce(&str, &Bound<'py, PyAny>, Code) -> PyResult<T>,
+    ) -> PyResult<Option<T>> {
         self.known.borrow_mut().push(name);
         let Some(value) = self.remaining.get_item(name)? else { return Ok(None) };
         self.remaining.del_item(name)?;
