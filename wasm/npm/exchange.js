@@ -40,7 +40,7 @@ export const isForeign = (url) => new URL(url).origin !== globalThis.location.or
 export const isPage = () => globalThis.location !== undefined && !("Deno" in globalThis);
 
 /** Node's `fetch` accepts only its own signals, and test environments such as jsdom replace the global class. */
-const NodeAbortController = isNode && /** @type {any} */ (globalThis).process.getBuiltinModule?.("node:util").transferableAbortController().constructor;
+const NodeAbortController = isNode && /** @type {any} */ (globalThis).process.getBuiltinModule("node:util").transferableAbortController().constructor;
 
 /**
  * Sends a request, and passes its outcome to `settle`. Returns a function that cancels it.
@@ -142,7 +142,7 @@ async function read(response, limit) {
 
 /** Node's own `setImmediate`, which fake timers don't replace. Deno polls its sockets only while it waits for a timer. */
 const nextTurn = isNode
-  ? /** @type {any} */ (globalThis).process.getBuiltinModule?.("node:timers").setImmediate
+  ? /** @type {any} */ (globalThis).process.getBuiltinModule("node:timers").setImmediate
   : "Deno" in globalThis && setTimeout;
 /** How long after `pollSockets` a request may be sent without calling it again, in milliseconds. */
 const MAX_UNPOLLED = 10;

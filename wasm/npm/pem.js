@@ -18,10 +18,8 @@ const RETRY_DELAY = 1000;
  * @param {(seen: number) => Promise<KeptValue>} next Waits for a later generation, and rejects once the handle is closed.
  */
 export async function writePem(path, current, next) {
-  const load = /** @type {any} */ (globalThis).process?.getBuiltinModule;
-  if (!isNode || !load) {
-    throw failure("NOT_SUPPORTED", "writePem", "it needs Node", "take the certificate from current() and changes()");
-  }
+  if (!isNode) throw failure("NOT_SUPPORTED", "writePem", "it needs Node", "take the certificate from current() and changes()");
+  const load = /** @type {any} */ (globalThis).process.getBuiltinModule;
   // The application may change its working directory later.
   const file = load("node:path").resolve(string(path, "path"));
   let [written, queue] = [0, Promise.resolve()];
