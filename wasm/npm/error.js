@@ -1,7 +1,7 @@
 // The one class of baokit's errors. Which there are, and what each means, is core's table; the
 // module fills the fields from it.
 
-import { camelCase, isOptionName } from "./settings.js";
+import { camelCase, isOptionName } from "./setting-names.js";
 
 /** A failed operation: what failed, where, after how many tries, and what to do next. */
 export class BaokitError extends Error {

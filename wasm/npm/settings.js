@@ -1,9 +1,13 @@
-// Checks the types of a client's settings, and converts their names between JavaScript and core.
+// Checks the types of a client's settings, and converts them for core.
 
 import { warn } from "./host.js";
 import { closest } from "./options.js";
+import { NAMES, camelCase, snakeCase } from "./setting-names.js";
 import { SETTING_TYPES } from "./setting-types.js";
 import { SETTING, boolean, mistake, object, optional, pemText, string, strings, wrong } from "./shapes.js";
+
+// The module imports it from this file.
+export { camelCase };
 
 /** @param {unknown} value @param {string} name @param {string} code */
 function number(value, name, code) {
@@ -20,26 +24,8 @@ function map(value, name, code) {
 /** @type {Record<string, (value: unknown, name: string, code: string) => unknown>} */
 const CHECKS = { boolean, map, number, pem: pemText, string, strings };
 
-/** All option names, including those that only JavaScript has. */
-const NAMES = [...Object.keys(SETTING_TYPES), "fetch", "transport", "dpopKey", "login", "jwt", "awsCredentials"];
-
-/** @param {string} name */
-const snakeCase = (name) => name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
-
-/** The JavaScript spelling of the settings, fields and methods that core's messages name. */
-const SPELLINGS = new Map(
-  [...NAMES, "customMetadata", "deleteVersionAfter", "maxVersions", "metadataCasRequired", "casRequired", "rotateWith", "fromEnv", "serverMessages"]
-    .map((name) => [snakeCase(name), name]),
-);
-
-/** Converts the names in a message from core to camelCase, except inside paths and URLs. @param {string} text */
-export const camelCase = (text) => text.replace(/[\w/.#=-]+/g, (word) => SPELLINGS.get(word) ?? word);
-
 /** Logs a warning from core about the settings. @param {string} text */
 export const warnOfSetting = (text) => warn(camelCase(text));
-
-/** Returns `true` if a client has an option of this name. @param {string} name */
-export const isOptionName = (name) => NAMES.includes(name);
 
 /** Returns the settings after checking their names and types. @param {object} options */
 export function checked(options) {

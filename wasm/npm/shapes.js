@@ -1,12 +1,15 @@
 // What passes between programs and the module: arguments, whose types are checked here since those
 // mistakes are the language's, and answers by the names that JavaScript gives to their fields.
 
+import { BaokitError } from "./error.js";
 import { warn } from "./host.js";
 import { TextDecoder } from "./text.js";
 
 const INSPECT = Symbol.for("nodejs.util.inspect.custom");
 const DISPOSE = Symbol.dispose ?? Symbol.for("Symbol.dispose");
 const REDACTED = "[redacted]";
+/** The limit of a request, and what each item of a value counts apart from its strings. The same as in Python's to_json.rs. */
+const [MAX_BYTES, ITEM_BYTES] = [32 * 2 ** 20, 16];
 const FINGERPRINT = Symbol("fingerprint");
 // A byte-order mark at the start of a secret is part of it.
 const UTF8 = new TextDecoder("utf-8", { ignoreBOM: true });
@@ -300,7 +303,16 @@ export const flag = (options, name) => optionalFlag(options, name) ?? false;
  * `deepest` levels, so that nothing below the next one matters.
  */
 export function json(value, deepest) {
-  return JSON.stringify(faithful(value, deepest, [], new Set()));
+  return JSON.stringify(faithful(value, deepest, [], new Set(), { bytes: 0 }));
+}
+
+/** Counts towards the limit of a request. A small value can be far larger as JSON, because it may repeat one string or array. */
+function addBytes(size, bytes) {
+  size.bytes += bytes;
+  if (size.bytes <= MAX_BYTES) return;
+  const advice = "split the secret: the limits are 1000 strings (about 500 key-value pairs), and 1 MiB on Raft storage";
+  const message = `VALUE_TOO_LARGE: value: it is too large for a request, whose limit is ${MAX_BYTES} bytes; ${advice}`;
+  throw new BaokitError(message, "VALUE_TOO_LARGE", "caller", 413, false, advice, "value", undefined, 0, []);
 }
 
 /** The fields of an object that are given, as JSON. */
@@ -310,7 +322,7 @@ export function given(settings, deepest) {
 }
 
 /** A copy that JSON holds as it is. A refusal names the place, never the value, and no key: it may be confidential. */
-function faithful(original, deepest, place, within) {
+function faithful(original, deepest, place, within, size) {
   const refuse = (what) => {
     throw mistake(`the value${place.map((at) => `[${at}]`).join("")} ${what}`);
   };
@@ -320,6 +332,7 @@ function faithful(original, deepest, place, within) {
   if (ArrayBuffer.isView(original)) refuse("is bytes, which JSON can't hold: write them as text, such as base64");
   if (original instanceof Date && Number.isNaN(original.getTime())) refuse("is an invalid date");
   const value = typeof original?.toJSON === "function" ? original.toJSON() : original;
+  addBytes(size, ITEM_BYTES + (typeof value === "string" ? value.length : 0));
   if (typeof value === "string" || typeof value === "boolean" || value === null) return value;
   if (typeof value === "number") return Number.isFinite(value) ? value : refuse("is NaN or infinite, which JSON can't hold");
   if (typeof value !== "object") refuse(`is of type ${typeof value}, which JSON can't hold`);
@@ -331,7 +344,7 @@ function faithful(original, deepest, place, within) {
   let copy;
   if (Array.isArray(value)) {
     // With the holes, which map would pass over.
-    copy = Array.from(value, (item, at) => faithful(item, deepest, [...place, at], within));
+    copy = Array.from(value, (item, at) => faithful(item, deepest, [...place, at], within, size));
   } else {
     if (!isPlain(value)) {
       const type = typeOf(value);
@@ -340,7 +353,8 @@ function faithful(original, deepest, place, within) {
     // Without a prototype, so that no name is special.
     copy = Object.create(null);
     for (const [at, [key, item]] of Object.entries(value).entries()) {
-      copy[key] = faithful(item, deepest, [...place, `key ${at + 1}`], within);
+      addBytes(size, key.length);
+      copy[key] = faithful(item, deepest, [...place, `key ${at + 1}`], within, size);
     }
   }
   within.delete(value);

@@ -59,3 +59,16 @@ for (const [name, rotate] of Object.entries(ROTATIONS)) {
     assert.deepEqual((await client.read(uri)).expose(), { token: 40, other: "new" });
   });
 }
+
+test("a value that repeats one string or array is refused before it is serialized", async () => {
+  const uri = "openbao+kv2://secret/large";
+  const repeat = (item) => Array(5000).fill(item);
+  const megabyte = "x".repeat(2 ** 20);
+  // The refusal must have the fields of core's own error.
+  const refused = Client.fromEnv(server.env, { fetch: async () => Response.json({ errors: ["request body too large"] }, { status: 413 }) });
+  const { family, httpStatus, retryable, advice } = await refused.write(uri, { key: "x" }).catch((error) => error);
+  const refusal = { name: "BaokitError", code: "VALUE_TOO_LARGE", family, httpStatus, retryable, advice, tries: 0 };
+  for (const items of [repeat(megabyte), repeat({ [megabyte]: 1 }), repeat(repeat(repeat(0)))]) {
+    await assert.rejects(client.write(uri, { items }), refusal);
+  }
+});
