@@ -1,6 +1,5 @@
 //! FFI tests that can't be written in Kotlin: every error family, and values that Kotlin code can't construct.
 
-#[allow(dead_code, reason = "the Kotlin tests cover the advice for the JVM")]
 #[path = "../src/tls_advice.rs"]
 mod tls_advice;
 
