@@ -1,16 +1,15 @@
 """The suites that need only the Rust workspace: its lints, tests, dependencies and simulation."""
 
 import re
-import shutil
 import time
 
 import built
-import downloads
 import pages
 import repository
+import rust_version
 import servers
 import tools
-from children import ROOT, CannotRun
+from children import ROOT
 from report import Part, says
 
 BENCH = "--manifest-path=tests/bench/Cargo.toml"
@@ -32,7 +31,10 @@ def format_(part: Part) -> None:
 
 
 def lint(part: Part) -> None:
-    """compiles and lints the clients for Rust and Python, and the command"""
+    """compiles and lints the clients for Rust and Python, and the command; checks that CI's Rust is the `rust-version`"""
+    required, pinned = repository.version("rust-version"), rust_version.PINNED
+    mismatch = f"Cargo.toml requires Rust {required}, but .github/rust-version has {pinned}: give both the same minor version"
+    part.verdict("rust-version", "" if pinned.split(".")[:2] == required.split(".")[:2] else mismatch)
     built.lint(part, built.CLIENT_SCOPE)
 
 
@@ -82,17 +84,6 @@ def ring(part: Part) -> None:
     # The tests enable more features, of the client and of its dependencies, than users have.
     part.check("the default features", [*check, "-p", "baokit"], env=built.LINTED, expect=built.findings)
     part.check("the bindings as users compile them", [*check, "-p", "baokit-uniffi", "-p", "baokit-python"])
-
-
-def msrv(part: Part) -> None:
-    """`cargo check` of all packages and their tests, with the `rust-version` of Cargo.toml"""
-    toolchain = repository.version("rust-version") + ".0"
-    if not shutil.which("rustup"):
-        raise CannotRun(f"rustup is missing: install it, because this suite needs Rust {toolchain}")
-    # This also completes an interrupted installation.
-    downloads.retry(["rustup", "toolchain", "install", toolchain, "--profile=minimal", "--no-self-update"])
-    check = ["rustup", "run", toolchain, "cargo", "check", *built.WORKSPACE, "--all-targets", "--keep-going"]
-    part.check(f"Rust {toolchain}", [*check, "--target-dir", tools.target_folder() / "msrv"], timeout=2 * built.LIMIT)
 
 
 def deny(part: Part) -> None:

@@ -170,7 +170,6 @@ MORE = {
     "workflows": Suite(part_lint.workflows, "checks", "conda", ".github release", FILLER),
 }
 NIGHTLY = {
-    "msrv": Suite(part_rust.msrv, "compile", "", WORKSPACE),
     "wasm-core": Suite(part_rust.wasm_core, "compile", "Node", CORE),
     "ring": Suite(part_rust.ring, "compile", "", PYTHON + FFI),
     "broken-rules": Suite(part_rust.broken_rules, "compile", "", CORE + "tests/simulation"),
@@ -270,7 +269,7 @@ FILTERABLE = {
     "edge-long", "kotlin-1.9", "robolectric", "cli-large",
 }
 GROUPS = {
-    "quick": {name: SUITES[name] for name in ("format", "lint", "lint-python", "core", "rust", "docs")},
+    "quick": {name: SUITES[name] for name in ("format", "core")},
     "usual": USUAL,
     "more": MORE,
     "nightly": NIGHTLY,
