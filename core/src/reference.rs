@@ -15,7 +15,7 @@
 mod mistake;
 mod setting;
 
-pub use self::mistake::{Mistake, find_broken_placeholder, find_missing_scheme, find_mistake};
+pub use self::mistake::{Mistake, find_broken, find_broken_placeholder, find_missing_scheme, find_mistake};
 pub use self::setting::{Certainty, classify_setting, examine, missing_key_error, reject_encoded, reject_unexpanded};
 use crate::config::parse::without_mark;
 use crate::uri::{Engine, MAX_LENGTH};

@@ -56,7 +56,9 @@ pub fn find_mistake(text: &str) -> Option<Mistake> {
 
 /// Returns the mistake that makes a value a broken reference, which must not reach an application. Only a single word
 /// can be one: longer text may be a commit message or a command line that mentions a URI.
-pub(super) fn find_broken(value: &str) -> Option<Mistake> {
+#[doc(hidden)]
+#[must_use]
+pub fn find_broken(value: &str) -> Option<Mistake> {
     if !is_one_word(value) || Reference::parse(value).is_some() {
         return None;
     }

@@ -1,8 +1,7 @@
 //! Decides which values of settings and variables stop an application's start. It is public for the bindings and the
 //! `baokit` command, and isn't part of the stable API.
 
-use super::mistake::find_broken;
-use super::{Kind, classify, is_one_word, split_scheme};
+use super::{Kind, classify, find_broken, is_one_word, split_scheme};
 use crate::error::{Code, Error, Result};
 
 /// How sure it is that a value is meant for baokit.
@@ -54,28 +53,28 @@ fn certainty_of(uri: &str) -> Certainty {
 /// [`Code::InvalidUri`] for a broken reference, for a placeholder, and for a variable that would get a whole secret.
 #[doc(hidden)]
 pub fn classify_setting(value: &str, is_variable: bool) -> Result<Kind<'_>> {
-    let invalid = || Error::new(Code::InvalidUri);
+    let invalid =
+        |reason: &str, advice| Err(Error::new(Code::InvalidUri).because(reason.to_owned()).with_advice(advice));
     match examine(value) {
-        (_, Certainty::Spaced) => Err(invalid()
-            .because("the reference contains white space")
-            .with_advice("write %20 for a space, or if it is meant as text, list the key in literal")),
+        (_, Certainty::Spaced) => {
+            invalid("the reference has white space", "write %20 for a space, or list the key in literal")
+        }
         (Kind::Reference(_) | Kind::Placeholder, Certainty::Possible) if is_variable => Ok(Kind::Text),
-        (Kind::Reference(reference), _)
-            if is_variable && !reference.uri.contains('#') && reference.issuer().is_none() =>
-        {
+        (Kind::Reference(whole), _) if is_variable && !whole.uri.contains('#') && whole.issuer().is_none() => {
             let advice =
                 "add it, and quote the value in an env file; or resolve the whole secret outside the environment";
             Err(missing_key_error().with_advice(advice))
         }
-        (Kind::Placeholder, _) => Err(invalid()
-            .because("the value has a placeholder")
-            .with_advice("fill it with `baokit run`, or list the key in literal")),
+        (Kind::Placeholder, _) => {
+            invalid("the value has a placeholder", "fill it with `baokit run`, or list the key in literal")
+        }
         // The usual advice, to add braces, would only lead to the error above.
-        (Kind::Mistake(broken), Certainty::Certain) if broken.is_bare => Err(invalid()
-            .because("the value has a reference inside other text")
-            .with_advice("build it after resolving, or if it is meant as text, list the key in literal")),
+        (Kind::Mistake(broken), Certainty::Certain) if broken.is_bare => invalid(
+            "the value has a reference inside other text",
+            "build it after resolving, or if it is meant as text, list the key in literal",
+        ),
         (Kind::Mistake(broken), Certainty::Certain) => {
-            Err(invalid().because(broken.describe()).with_advice("if it is meant as text, list the key in literal"))
+            invalid(&broken.describe(), "if it is meant as text, list the key in literal")
         }
         (kind, _) => Ok(kind),
     }

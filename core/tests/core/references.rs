@@ -3,18 +3,10 @@
 #![allow(clippy::panic)]
 
 use baokit_core::reference::{
-    Certainty, Kind, Mistake, Reference, classify, examine, find_broken_placeholder, find_mistake, is_own_setting,
+    Certainty, Kind, Reference, classify, examine, find_broken, find_broken_placeholder, find_mistake, is_own_setting,
 };
 
 const URI: &str = "openbao+kv2://secret/app#key";
-
-/// Returns the mistake that makes `value` a broken reference.
-fn find_broken(value: &str) -> Option<Mistake> {
-    match examine(value) {
-        (Kind::Mistake(mistake), Certainty::Certain) => Some(mistake),
-        _ => None,
-    }
-}
 
 #[test]
 fn reference_is_recognised_even_if_its_uri_is_invalid() {

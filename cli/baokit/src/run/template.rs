@@ -5,9 +5,7 @@ use std::ops::Range;
 use std::path::Path;
 
 use baokit::Code;
-use baokit::reference::{
-    Certainty, Kind, Mistake, examine, find_broken_placeholder, find_mistake, missing_key_error, placeholders,
-};
+use baokit::reference::{Mistake, find_broken, find_broken_placeholder, find_mistake, missing_key_error, placeholders};
 use baokit::service::text;
 use serde_json::Value;
 use zeroize::Zeroizing;
@@ -46,11 +44,7 @@ impl Content {
             return Self::of_reference(text, expand).map_err(|error| error.context(subject));
         }
         let content = Self::of_template(text, &subject, expand)?;
-        let broken = match examine(text) {
-            (Kind::Mistake(broken), Certainty::Certain) => Some(broken),
-            _ => find_broken_placeholder(text),
-        };
-        if let Some(broken) = broken {
+        if let Some(broken) = find_broken(text).or_else(|| find_broken_placeholder(text)) {
             return Err(broken_error(&broken, "; if it is meant as text, add --literal NAME").context(subject));
         }
         if let Some(mistake) = find_mistake(text) {

@@ -57,11 +57,8 @@ impl Treatment {
                 let content = Content::of_variable(value, name, &mut verbatim(value))?;
                 outputs.extend(content.as_literal().is_none().then(|| (name.to_owned(), content)));
             } else if self.renders_all && certainty == Certainty::Spaced {
-                let advice = format!("write %20 for a space, or if it is meant as text, add --literal {name}");
-                return Err(Error::usage(format!(
-                    "{name}: {}: the reference contains white space: {advice}",
-                    Code::InvalidUri
-                )));
+                let reason = format!("the reference has white space: write %20 for a space, or add --literal {name}");
+                return Err(Error::usage(format!("{name}: {}: {reason}", Code::InvalidUri)));
             } else if certainty == Certainty::Certain {
                 unnamed.push(unnamed_error(name, kind));
             } else {
