@@ -97,6 +97,22 @@ def test_restored():
     assert shared_client() is SHARED
 """
 
+LATE_START = """
+@pytest.fixture
+def earlier(monkeypatch):
+    monkeypatch.setenv("BAO_TOKEN", "set before the start")
+
+@pytest.fixture
+def late(request):
+    return request.getfixturevalue("baokit_server")
+
+def test_late(earlier, late, monkeypatch):
+    monkeypatch.setenv("OPENBAO_URL", late.url + "/")
+
+def test_restored():
+    assert {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")} == ORIGINAL
+"""
+
 
 @pytest.fixture
 def developers() -> Iterator[DevServer]:
@@ -122,6 +138,10 @@ def test_own_clients_use_the_test_server(developers: DevServer, tmp_path: Path) 
 
 def test_variables_and_shared_client_are_replaced_and_restored(developers: DevServer, tmp_path: Path) -> None:
     run_tests(HEADER + RESTORED, tmp_path, developers)
+
+
+def test_variables_are_restored_after_a_late_start(developers: DevServer, tmp_path: Path) -> None:
+    run_tests(HEADER + LATE_START, tmp_path, developers)
 
 
 def test_server_starts_before_the_fixtures_of_an_earlier_plugin(developers: DevServer, tmp_path: Path) -> None:
