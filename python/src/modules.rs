@@ -23,8 +23,11 @@ pub fn cached_import<'a, 'py>(
     Ok(attribute.bind(py))
 }
 
-/// Saves the modules that calls need. The `atexit` hook calls it, while imports still work.
+/// Saves the modules that calls need, unless they are already saved. Fails if imports no longer work.
 pub fn save(py: Python<'_>) -> PyResult<()> {
+    if SAVED.get(py).is_some() {
+        return Ok(());
+    }
     let saved = py.import("baokit._shutdown")?.call_method0("save_modules")?.cast_into::<PyList>()?;
     SAVED.get_or_init(py, || saved.unbind());
     // pyo3 imports this type on first use, and panics if that fails.

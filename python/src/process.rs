@@ -51,6 +51,7 @@ impl Drop for ProcessState {
 
 impl ProcessClient {
     pub fn new(py: Python<'_>, settings: ClientSettings) -> PyResult<Self> {
+        crate::run::register_client(py)?;
         let ClientSettings { core, revokes, callbacks, aws_keys } = settings;
         let state = ProcessState::new(py, core, aws_keys.clone())?;
         Ok(Self {

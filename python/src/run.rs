@@ -67,6 +67,8 @@ static THREADS: Mutex<Option<&Threads>> = Mutex::new(None);
 static ATTACHED: AtomicUsize = AtomicUsize::new(0);
 /// Set at interpreter exit, after which our threads must not take the GIL.
 static EXITING: AtomicBool = AtomicBool::new(false);
+/// Whether this process has created a client. Otherwise, the exit hook loads no modules.
+static HAS_CREATED_CLIENT: AtomicBool = AtomicBool::new(false);
 /// How long interpreter exit waits for our threads to release the GIL.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -101,12 +103,22 @@ impl Drop for Held {
     }
 }
 
+/// Ensures that a new client can convert its results during interpreter shutdown. Fails if it is too late to import
+/// their classes, so that a write isn't stored before it raises `ImportError`.
+pub fn register_client(py: Python<'_>) -> PyResult<()> {
+    HAS_CREATED_CLIENT.store(true, Ordering::SeqCst);
+    if EXITING.load(Ordering::SeqCst) {
+        crate::modules::save(py)?;
+    }
+    Ok(())
+}
+
 /// The `atexit` hook: prepares for calls from `__del__`, and waits up to [`EXIT_TIMEOUT`] until none of our threads
 /// holds the GIL.
 #[pyfunction]
 fn _let_threads_finish(py: Python<'_>) -> PyResult<()> {
-    // The `baokit` command makes no such calls. A failure only affects those calls, which then report their own.
-    if crate::command::logger().is_none() {
+    // A failure only affects those calls, which then report their own.
+    if HAS_CREATED_CLIENT.load(Ordering::SeqCst) {
         let _ = crate::modules::save(py);
     }
     EXITING.store(true, Ordering::SeqCst);

@@ -3,18 +3,12 @@
 `traceback.clear_frames` can't be used: it also clears the application's frames.
 """
 
-# Importing `inspect` is slow, and each process loads this module at exit.
-__lazy_modules__ = ["inspect"]
-
 import functools
 import inspect
 import sys
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from types import FrameType
 from typing import Any, cast
-
-# The same as `inspect.CO_COROUTINE`, which would import `inspect` for plain functions too.
-_CO_COROUTINE = 0x80
 
 
 def clears_frames[Function: Callable[..., Any]](function: Function) -> Function:
@@ -23,7 +17,7 @@ def clears_frames[Function: Callable[..., Any]](function: Function) -> Function:
     That covers all that it calls, such as generators and context managers. So only the places where other code calls
     baokit need it: public functions, hooks, the start of a task, and the functions that the native module calls.
     """
-    if function.__code__.co_flags & _CO_COROUTINE:
+    if inspect.iscoroutinefunction(function):
         return cast(Function, inspect.markcoroutinefunction(clears_frames(_hide_arguments(function))))
 
     @functools.wraps(function)

@@ -77,10 +77,11 @@ def _has_placeholder(as_json: object) -> bool:
 
 
 def _json_key(key: object) -> object:
-    from pydantic_core import to_jsonable_python
-
     if isinstance(key, str) or _is_secret(key):
         return key
+    # Import it only for other keys, because imports fail during interpreter shutdown.
+    from pydantic_core import to_jsonable_python
+
     try:
         [name] = to_jsonable_python({key: None})
     except (TypeError, ValueError):

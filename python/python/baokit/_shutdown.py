@@ -1,11 +1,12 @@
 """Keeps baokit's modules available to a call from `__del__` during interpreter shutdown, when `import` no longer works."""
 
+import sys
 import weakref
 from collections.abc import Callable
 from importlib import import_module
 from types import SimpleNamespace
 
-# What the native module needs for a blocking call: the classes of results and errors, and the conversions of arguments.
+# What the native module needs for a blocking call with built-in values, above all the classes of results and errors.
 _NAMES = (
     "baokit._answers",
     "baokit._dataclasses",
@@ -13,7 +14,6 @@ _NAMES = (
     "baokit._lists",
     "baokit._results",
     "baokit._uris",
-    "baokit._values",
     "baokit.sys",
     "io",
     "os",
@@ -28,7 +28,11 @@ class _Modules:
     """
 
     def __init__(self) -> None:
-        self.by_name = {name: SimpleNamespace(**vars(import_module(name))) for name in _NAMES}
+        names = list(_NAMES)
+        # `_values` is too slow to import at each exit. Without it, a call that needs it fails before its request.
+        if "baokit._values" in sys.modules:
+            names.append("baokit._values")
+        self.by_name = {name: SimpleNamespace(**vars(import_module(name))) for name in names}
         self.reference: list[Callable[[], _Modules | None]] = [weakref.ref(self)]
 
     def __del__(self) -> None:
