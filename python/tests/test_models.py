@@ -5,12 +5,14 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
+from typing import Annotated, Any, Literal
 
 import pydantic
 import pytest
 from pydantic import (
     AliasChoices,
     BaseModel,
+    ConfigDict,
     Field,
     RootModel,
     SecretStr,
@@ -108,7 +110,7 @@ def test_chosen_names_apply_without_warning(client: Client, caplog: pytest.LogCa
     class Login(BaseModel, serialize_by_alias=by_alias):
         user: str | None = Field(None, alias="USER")
         password: str = Field(alias="PASSWORD")
-        port: int = Field(1, validation_alias=AliasChoices("PORT", "port"))
+        port: int = Field(1, validation_alias=AliasChoices("port", "PORT"))
 
     key = str.upper if by_alias else str
     client.write(URI, {key("user"): "app"})
@@ -381,6 +383,147 @@ def test_none_that_is_not_the_default_removes_a_key(client: Client) -> None:
     client.patch(URI, Removal(None, None))
     client.patch(URI, {"port": None})
     assert client.read(URI).expose() == {"host": "db"}
+
+
+class Cat(BaseModel):
+    kind: Literal["cat"] = "cat"
+    lives: int = 7
+
+
+class Owner(BaseModel):
+    name: str = ""
+    pet: Cat = Field(default_factory=Cat)
+    other: Cat = Cat(lives=1)
+
+
+@pytest.mark.parametrize("outer", [dict, Owner])
+@pytest.mark.parametrize("fields", [{"lives": 9}, {}])
+def test_patch_writes_a_discriminator(client: Client, outer: type, fields: dict[str, int]) -> None:
+    client.write(URI, {"pet": {"kind": "dog"}})
+    client.patch(URI, outer(name="new", pet=Cat(**fields)))
+    assert client.read(URI).expose() == {"name": "new", "pet": {"kind": "cat", **fields}}
+
+
+@pytest.mark.parametrize("changes", [Cat(), Owner()])
+def test_patch_with_only_unset_discriminators_fails(client: Client, changes: object) -> None:
+    client.write(URI, {"kind": "dog", "pet": {"kind": "dog"}})
+    with pytest.raises(BaokitError, match="would change nothing"):
+        client.patch(URI, changes)
+
+
+def test_patch_omits_the_unchanged_parts_of_a_default(client: Client) -> None:
+    class Defaults(BaseModel):
+        model: Update = Update(user="default")
+        data: Data = Data(user="default")
+        items: dict[str, str] = {"user": "default"}
+        deep: Nested = Nested(db=Update(user="default"))
+        pet: Cat = Cat(lives=1)
+
+    changes = Defaults()
+    changes.model.password = changes.deep.db.password = SecretStr("new")
+    changes.data.password = changes.items["password"] = "new"
+    changes.pet.lives = 9
+    client.write(URI, {"model": OLD, "data": OLD, "items": OLD, "deep": {"db": OLD}, "pet": {"kind": "dog"}})
+    client.patch(URI, changes)
+    pet = {"kind": "cat", "lives": 9}
+    assert client.read(URI).expose() == {"model": NEW, "data": NEW, "items": NEW, "deep": {"db": NEW}, "pet": pet}
+
+
+@dataclass
+class Key:
+    api_key: str
+
+
+@dataclass
+class AnnotatedKey:
+    api_key: Annotated[str, Field(alias="apiKey")]
+
+
+@dataclass
+class QuotedKey:
+    api_key: "Annotated[str, Field(alias='apiKey')]"  # noqa: UP037
+
+
+@dataclass
+class GeneratedKey:
+    __pydantic_config__ = ConfigDict(alias_generator=to_camel)
+    api_key: str
+
+
+@dataclass
+class GeneratedKeys:
+    __pydantic_config__ = ConfigDict(alias_generator=to_camel)
+    keys: list[Key]
+
+
+class Choices(BaseModel):
+    api_key: str = Field(validation_alias=AliasChoices("apiKey", "api_key"))
+
+
+class ChoicesByAlias(Choices, serialize_by_alias=True):
+    pass
+
+
+class CamelHolder(BaseModel, alias_generator=to_camel):
+    db: Key | None = None
+    other: Any = None
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [
+        Choices(api_key="canary"),
+        ChoicesByAlias(api_key="canary"),
+        CamelHolder(db=Key("canary")),
+        AnnotatedKey("canary"),
+        QuotedKey("canary"),
+        GeneratedKey("canary"),
+        GeneratedKeys([Key("canary")]),
+        RootModel[dict[str, AnnotatedKey]]({"db": AnnotatedKey("canary")}),
+    ],
+)
+def test_patch_that_a_preferred_alias_would_shadow_fails(client: Client, changes: object) -> None:
+    client.write(URI, changes)
+    with pytest.raises(BaokitError, match=r"INVALID_VALUE.*\.api_key.*serialize_by_alias") as raised:
+        client.patch(URI, changes)
+    assert "canary" not in str(raised.value)
+    assert client.read(URI).version == 1
+
+
+@pytest.mark.parametrize(("by_alias", "key"), [(True, "apiKey"), (False, "api_key")])
+def test_advice_for_a_shadowed_field_works(client: Client, by_alias: bool, key: str) -> None:
+    @dataclass
+    class Own:
+        __pydantic_config__ = ConfigDict(alias_generator=to_camel, serialize_by_alias=by_alias)
+        api_key: str
+
+    class Chosen(BaseModel, alias_generator=to_camel, serialize_by_alias=by_alias):
+        api_key: str = Field(validation_alias=AliasChoices("apiKey", "api_key"), serialization_alias="apiKey")
+        db: Key
+        annotated: AnnotatedKey
+        own: Own
+
+    def stored(value: str) -> object:
+        return {key: value, "db": {key: value}, "annotated": {key: value}, "own": {key: value}}
+
+    client.write(URI, stored("old"))
+    client.patch(URI, Chosen(api_key="new", db=Key("new"), annotated=AnnotatedKey("new"), own=Own("new")))
+    assert client.read(URI).expose() == stored("new")
+
+
+def test_patch_accepts_fields_that_no_alias_shadows(client: Client) -> None:
+    class NameFirst(BaseModel):
+        api_key: str = Field(validation_alias=AliasChoices("api_key", "API_KEY"))
+
+    @dataclass
+    class ByName:
+        __pydantic_config__ = ConfigDict(serialize_by_alias=False)
+        api_key: Annotated[str, Field(alias="apiKey")]
+
+    client.write(URI, {"a": "old"})
+    client.patch(URI, {"a": NameFirst(API_KEY="new"), "b": ByName("new"), "c": CamelHolder(other=Key("new"))})
+    new = {"api_key": "new"}
+    assert client.read(URI).expose() == {"a": new, "b": new, "c": {"other": new}}
 
 
 def test_set_of_secrets_is_not_sent_as_asterisks(client: Client) -> None:

@@ -1,15 +1,14 @@
 """Keeps the dump of a pydantic model or a dataclass from silently removing, resetting or missing stored keys."""
 
-# Importing `logging` is slow, and each process loads this module at exit.
-__lazy_modules__ = ["logging"]
-
 import logging
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import fields, is_dataclass
+from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from ._aliases import Config, config_inside, dataclass_fields, is_shadowed
 from ._errors import make  # type: ignore[attr-defined]
-from ._unset import default_nones, has_plain_default, is_model, is_unset, unset_parts
+from ._unset import default_nones, defaults_of, has_only_discriminators, is_model, is_unset, unchanged_names, unset_parts
 
 if TYPE_CHECKING:
     from pydantic import BaseModel
@@ -23,15 +22,22 @@ _ALIAS_ADVICE = (
     "names. A validation_alias also needs a serialization_alias"
 )
 # A dataclass outside a model is always written by name.
-_DATACLASS_ALIAS_ADVICE = "set serialize_by_alias=False in its config if the stored keys are field names, or else pass a dict"
+_DATACLASS_ALIAS_ADVICE = (
+    "set serialize_by_alias=False in its config (__pydantic_config__ in a standard dataclass) if the stored keys are field "
+    "names, or else pass a dict"
+)
 
 
 class Usage(NamedTuple):
-    """How the server uses a value."""
+    """How the server uses a value, and what the value inherits from the model around it."""
 
     is_patch: bool
     is_merged: bool
     """Whether it is merged with the stored value. A patch replaces a list as a whole, so the items of one aren't."""
+    default: object = None
+    """The default that it was copied from, if the caller never set its field."""
+    config: Config = MappingProxyType({})
+    """The config for a standard dataclass that has none of its own."""
 
 
 def check_models(value: object, dumped: object, usage: Usage) -> bool:
@@ -42,7 +48,10 @@ def check_models(value: object, dumped: object, usage: Usage) -> bool:
     pydantic's `exclude_unset` would omit too much: a factory's result, and changes inside a field's default.
     """
     if getattr(type(value), "__pydantic_root_model__", False):
-        return check_models(vars(value).get("root"), dumped, usage)
+        model: Any = value
+        config = config_inside(type(model).model_fields["root"].annotation, model.model_config)
+        default = defaults_of(value, usage.default).get("root")
+        return check_models(vars(value).get("root"), dumped, usage._replace(default=default, config=config))
     if isinstance(value, list | tuple) and isinstance(dumped, list | tuple):
         for item, dumped_item in zip(value, dumped, strict=False):
             check_models(item, dumped_item, usage._replace(is_merged=False))
@@ -51,7 +60,7 @@ def check_models(value: object, dumped: object, usage: Usage) -> bool:
     if is_model(value):
         _check_model(value, dumped, usage)
     elif isinstance(value, Mapping):
-        _check_items(value, dumped, usage)
+        _check_parts(value, value, {key: key for key in value}, dumped, usage)
     elif is_dataclass(value):
         _check_dataclass(value, dumped, usage)
     return not dumped
@@ -63,16 +72,47 @@ def omit_default_nones(value: object, dumped: dict[str, Any], keys: Mapping[str,
         for name in default_nones(value) & keys.keys():
             if dumped[keys[name]] is None:
                 del dumped[keys[name]]
-    if usage.is_patch and getattr(value, "__pydantic_config__", {}).get("serialize_by_alias") is not False:
-        for name, field in getattr(value, "__pydantic_fields__", {}).items():
-            if name in keys and keys[name] in dumped and _ignores_alias(name, field, keys[name]):
-                raise _alias_error(type(value), name, _DATACLASS_ALIAS_ADVICE)
+    if usage.is_patch:
+        _reject_shadowed(value, [name for name, key in keys.items() if key == name and key in dumped], usage.config)
 
 
-def _check_items(items: Mapping[Any, object], dumped: dict[str, Any], usage: Usage) -> None:
-    for key, item in items.items():
-        if check_models(item, dumped.get(key), usage):
-            del dumped[key]
+def check_inherited_aliases(value: object, config: Config) -> None:
+    """Checks the standard dataclasses in `value` against a generator that they inherit from a dataclass outside a model."""
+    if is_dataclass(type(value)):
+        dataclass: Any = value
+        own = getattr(value, "__pydantic_config__", None)
+        if config and own is None:
+            _reject_shadowed(value, {field.name for field in fields(dataclass)} - default_nones(value), config)
+        config = config if own is None else own
+        if config.get("alias_generator"):
+            for field in fields(dataclass):
+                check_inherited_aliases(getattr(value, field.name), config_inside(field.type, config))
+    elif config and isinstance(value, Mapping | list | tuple):
+        for item in value.values() if isinstance(value, Mapping) else value:
+            check_inherited_aliases(item, config)
+
+
+def _reject_shadowed(value: object, names: Iterable[str], inherited: Config) -> None:
+    """Fails if an alias would hide one of these fields of a dataclass, which are written under their names."""
+    config = getattr(value, "__pydantic_config__", inherited)
+    declared = dataclass_fields(value)
+    for name in names:
+        field = declared.get(name)
+        is_ignored = hasattr(value, "__pydantic_fields__") and _ignores_alias(name, field, name)
+        if is_shadowed(name, field, config) or (is_ignored and config.get("serialize_by_alias") is not False):
+            is_inherited = inherited and config is inherited
+            raise _alias_error(type(value), name, _ALIAS_ADVICE if is_inherited else _DATACLASS_ALIAS_ADVICE)
+
+
+def _check_parts(
+    owner: object, parts: Mapping[Any, object], keys: Mapping[Any, str], dumped: dict[str, Any], usage: Usage
+) -> None:
+    """Checks the items of a mapping, or the fields of a dataclass, or a model's extras. `keys` has each one's key."""
+    defaults = defaults_of(owner, usage.default) if usage.is_merged and usage.default is not None else {}
+    unchanged = unchanged_names(owner, defaults)
+    for name, key in keys.items():
+        if name in unchanged or check_models(parts[name], dumped.get(key), usage._replace(default=defaults.get(name))):
+            dumped.pop(key, None)
 
 
 def _check_dataclass(value: Any, dumped: dict[str, Any], usage: Usage) -> None:  # noqa: ANN401 (any dataclass)
@@ -81,8 +121,9 @@ def _check_dataclass(value: Any, dumped: dict[str, Any], usage: Usage) -> None: 
     attributes = {key for key in dumped if hasattr(type(value), key)}
     computed = (attributes | _computed_keys(value)).difference(names)
     keys = _dataclass_keys(value, names, [key for key in dumped if key not in computed])
-    omit_default_nones(value, dumped, keys, usage)
-    _check_items({key: getattr(value, name, None) for name, key in keys.items()}, dumped, usage)
+    config = getattr(value, "__pydantic_config__", usage.config)
+    _check_parts(value, {name: getattr(value, name, None) for name in keys}, keys, dumped, usage._replace(config=config))
+    omit_default_nones(value, dumped, {name: key for name, key in keys.items() if key in dumped}, usage)
     if usage.is_merged:
         _omit_all_nones(dumped, computed)
 
@@ -106,32 +147,38 @@ def _check_model(model: BaseModel, dumped: dict[str, Any], usage: Usage) -> None
     aliases = {field.serialization_alias for field in declared.values()} - declared.keys()
     is_by_alias = model.model_config.get("serialize_by_alias") or not aliases.isdisjoint(dumped)
     computed = _computed_keys(model).difference(model.model_extra or ())
+    defaults = defaults_of(model, usage.default) if usage.is_merged else {}
+    unchanged = unchanged_names(model, defaults)
     for name, field in declared.items():
         key = (field.serialization_alias or name) if is_by_alias else name
         computed.discard(key)
         if key not in dumped:
             continue
         value = vars(model).get(name)
-        if usage.is_merged and is_unset(model, name):
-            # A model's serializer may have built this key's value from other fields too.
-            is_own_value = not serializers or dumped[key] == value
-            if dumped[key] is None or (is_own_value and has_plain_default(model, name)):
-                del dumped[key]
-                continue
-        if check_models(value, dumped[key], usage):
+        is_omissible = usage.is_merged and is_unset(model, name)
+        # A model's serializer may have built this key's value from other fields too.
+        if (is_omissible and dumped[key] is None) or (name in unchanged and (not serializers or dumped[key] == value)):
+            del dumped[key]
+            continue
+        config = config_inside(field.annotation, model.model_config) if usage.is_patch else {}
+        is_empty = check_models(value, dumped[key], usage._replace(default=defaults.get(name), config=config))
+        if is_empty or (is_omissible and has_only_discriminators(value, dumped[key])):
             del dumped[key]
         elif _ignores_alias(name, field, key) and model.model_config.get("serialize_by_alias") is not False:
             if usage.is_patch:
                 raise _alias_error(type(model), name, _ALIAS_ADVICE)
             _warn_of_alias(type(model), name)
+        elif usage.is_patch and key == name and is_shadowed(name, field, model.model_config):
+            raise _alias_error(type(model), name, _ALIAS_ADVICE)
     if usage.is_merged:
         _omit_all_nones(dumped, computed)
     if usage.is_merged and serializers:
         _omit_renamed_computed_nones(model, dumped)
         _omit_renamed_nones(model, dumped)
         if all(it.info.mode == "wrap" for it in serializers):
-            _omit_renamed_defaults(model, dumped)
-    _check_items(model.model_extra or {}, dumped, usage)
+            _omit_renamed_defaults(model, dumped, usage.default)
+    extras = model.model_extra or {}
+    _check_parts(model, extras, {key: key for key in extras}, dumped, usage._replace(config={}))
 
 
 def _computed_keys(value: object) -> set[str]:
@@ -196,10 +243,10 @@ def _omit_nones(dumped: dict[str, Any], explicit: object) -> None:
             _omit_nones(value, explicit.get(key))
 
 
-def _omit_renamed_defaults(model: BaseModel, dumped: dict[str, Any]) -> None:
+def _omit_renamed_defaults(model: BaseModel, dumped: dict[str, Any], default: object) -> None:
     """Removes the unset defaults that a wrapping `model_serializer` has renamed or moved."""
     try:
-        explicit = model.model_dump(exclude=unset_parts(model))
+        explicit = model.model_dump(exclude=unset_parts(model, default))
     except ValueError:
         # The serializer needs all fields, so its full dump is the only one.
         return

@@ -2,7 +2,9 @@
 
 from collections.abc import Mapping
 from dataclasses import fields, is_dataclass
-from typing import TYPE_CHECKING, Any, TypeGuard
+from typing import TYPE_CHECKING, Any, Literal, TypeGuard, get_args, get_origin
+
+from ._annotations import unwrap
 
 if TYPE_CHECKING:
     from pydantic import BaseModel
@@ -17,17 +19,39 @@ def is_unset(model: BaseModel, name: str) -> bool:
     return name not in model.model_fields_set and type(model).model_fields[name].annotation is not type(None)
 
 
-def has_plain_default(model: BaseModel, name: str) -> bool:
-    """Returns whether a field was never set, and still equals a default that isn't a factory's."""
-    field = type(model).model_fields[name]
-    if not is_unset(model, name) or field.default_factory is not None or field.is_required():
+def defaults_of(value: object, default: object) -> dict[Any, object]:
+    """Returns the defaults of the fields or items of `value` that the caller may not have set.
+
+    `default` is what `value` was copied from, or `None`. A factory's result has no default, and neither has a discriminator.
+    """
+    defaults = _parts(default) if type(value) is type(default) else {}
+    if is_model(value):
+        for name in value.model_fields_set - getattr(default, "model_fields_set", set()):
+            defaults.pop(name, None)
+        for name, field in type(value).model_fields.items():
+            if is_unset(value, name) and field.default_factory is None and not field.is_required():
+                defaults.setdefault(name, field.default)
+    for name in _discriminators(value):
+        defaults.pop(name, None)
+    return defaults
+
+
+def unchanged_names(value: object, defaults: Mapping[Any, object]) -> set[Any]:
+    """Returns the fields or items of `value` that still equal their entry in `defaults`."""
+    return {
+        name
+        for name, part in _parts(value).items()
+        if name in defaults and (_is_unchanged(part, defaults[name]) or _is_converted_default(value, name))
+    }
+
+
+def has_only_discriminators(value: object, dumped: object) -> bool:
+    """Returns whether `value` is a model whose dump has nothing left but discriminators that the caller never set."""
+    if not (is_model(value) and isinstance(dumped, dict) and dumped):
         return False
-    value = vars(model).get(name)
-    if _is_unchanged(value, field.default):
-        return True
-    # Validation, which `BaseSettings` enables for defaults, converts a string to a `SecretStr` or `Path`, for example.
-    is_validated = field.validate_default or model.model_config.get("validate_default")
-    return bool(is_validated) and _is_unchanged(value, _converted(field.default, field.annotation))
+    names = _discriminators(value) - value.model_fields_set
+    aliases = {type(value).model_fields[name].serialization_alias for name in names}
+    return set(dumped).issubset(names | aliases)
 
 
 def default_nones(value: Any) -> set[str]:  # noqa: ANN401 (any dataclass)
@@ -36,22 +60,47 @@ def default_nones(value: Any) -> set[str]:  # noqa: ANN401 (any dataclass)
     return {name for name, field in declared.items() if field.default is None and getattr(value, name, ...) is None}
 
 
-def unset_parts(value: object) -> dict[Any, Any]:
+def unset_parts(value: object, default: object) -> dict[Any, Any]:
     """Returns the fields that only have their default, at any depth, in the form of pydantic's `exclude`."""
-    items: Mapping[Any, object]
+    defaults = defaults_of(value, default)
     if getattr(type(value), "__pydantic_root_model__", False):
-        return unset_parts(vars(value).get("root"))
+        return unset_parts(vars(value).get("root"), defaults.get("root"))
+    unset = unchanged_names(value, defaults)
+    if is_dataclass(type(value)):
+        unset |= default_nones(value)
+    return {key: part for key, item in _parts(value).items() if (part := key in unset or unset_parts(item, defaults.get(key)))}
+
+
+def _parts(value: Any) -> dict[Any, object]:  # noqa: ANN401 (any dataclass)
+    """Returns the fields of a model or dataclass, or the items of a mapping."""
     if is_model(value):
-        items = {**vars(value), **(value.model_extra or {})}
-        unset = {name for name in type(value).model_fields if has_plain_default(value, name)}
-    elif is_dataclass(value) and not isinstance(value, type):
-        items = {field.name: getattr(value, field.name, None) for field in fields(value)}
-        unset = default_nones(value)
-    elif isinstance(value, Mapping):
-        items, unset = value, set()
-    else:
-        return {}
-    return {key: part for key, item in items.items() if (part := key in unset or unset_parts(item))}
+        return {**vars(value), **(value.model_extra or {})}
+    if is_dataclass(type(value)):
+        return {field.name: getattr(value, field.name, None) for field in fields(value)}
+    return dict(value) if isinstance(value, Mapping) else {}
+
+
+def _discriminators(value: Any) -> set[str]:  # noqa: ANN401 (any dataclass)
+    """Returns the fields whose type is a `Literal` with one value. Omitting one would keep the kind of the stored object."""
+    annotations: dict[str, object] = {}
+    if is_model(value):
+        annotations = {name: field.annotation for name, field in type(value).model_fields.items()}
+    elif is_dataclass(type(value)):
+        annotations = {field.name: field.type for field in fields(value)}
+    kinds = {name: unwrap(annotation)[0] for name, annotation in annotations.items()}
+    return {name for name, kind in kinds.items() if get_origin(kind) is Literal and len(get_args(kind)) == 1}
+
+
+def _is_converted_default(value: object, name: str) -> bool:
+    """Returns whether a model's field has its default, after validation has converted it.
+
+    `BaseSettings` enables validation for defaults, which converts a string to a `SecretStr` or `Path`, for example.
+    """
+    if not (is_model(value) and name in type(value).model_fields and is_unset(value, name)):
+        return False
+    field = type(value).model_fields[name]
+    is_validated = field.validate_default or value.model_config.get("validate_default")
+    return bool(is_validated) and _is_unchanged(vars(value).get(name), _converted(field.default, field.annotation))
 
 
 def _is_unchanged(value: object, default: object) -> bool:

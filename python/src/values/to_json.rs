@@ -271,7 +271,8 @@ fn to_plain<'py>(position: &Position, value: &Bound<'py, PyAny>, code: Code) -> 
     static PLAIN: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
     let is_patch = position.usage != Usage::Stored;
     let is_merged = position.usage == Usage::Merged;
-    let plain = cached_import(value.py(), "baokit._values", "plain", &PLAIN)?.call1((value, is_patch, is_merged))?;
+    let arguments = (value, is_patch, is_merged, position.depth == 0);
+    let plain = cached_import(value.py(), "baokit._values", "plain", &PLAIN)?.call1(arguments)?;
     if plain.is_none() {
         return Err(wrong_type(&position.label, "str, int, float, bool, None, dict or list", value, code));
     }
