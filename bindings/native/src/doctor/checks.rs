@@ -82,7 +82,7 @@ checks! {
     SNAPSHOT_BROKEN: Error, "Nothing can be restored from this file.";
     // Policies, tokens and logins.
     POLICY_GRANTS_NOTHING: Warning, "KVv2 serves secrets under data/ and metadata/. The requests that this rule is meant to allow get a 403.";
-    POLICY_DENIES_NOTHING: Warning, "KVv2 serves secrets under data/ and metadata/. A rule that allows their folder also allows the secrets that this rule is meant to deny.";
+    POLICY_DENIES_NOTHING: Warning, "KVv2 serves secrets under data/ and metadata/, and of two rules, the one with the later wildcard applies. So the policy may allow the secrets that this rule is meant to deny.";
     POLICY_PATH_LITERAL: Warning, "A * is a wildcard only as the last character of a path. Any other *, and white space, matches only a name that contains it, so the rule allows or denies nothing.";
     POLICY_NO_MOUNT: Note, "Nothing is mounted at this path, so the name may be misspelled.";
     POLICY_NO_PATCH: Note, "With the capability patch, baokit changes one key in 2 requests and 1 Raft entry instead of 4 and 14.";

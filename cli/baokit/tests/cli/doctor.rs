@@ -97,11 +97,17 @@ fn following_doctor_repairs_rules_that_match_no_secret() {
         assert_eq!(suggestions(&real), [], "{rules:?}");
     }
 
+    let overridden = grant("secret/data/shop/*") + &deny("secret/data/+/admin");
+    set_policy(&overridden);
+    set_policy(&(overridden + &suggestions(&real)[0].1));
+    assert!(!may_read("data/shop/admin") && suggestions(&real).is_empty());
+
     for (twin, codes) in [
         ("secret/data/shop/admin", &[][..]),
         ("secret/data/shop/adm*", &[]),
         // The grant takes precedence over these.
-        ("secret/+/shop/admin", &["POLICY_DENIES_NOTHING"]),
+        ("secret/+/shop/admin", &["POLICY_DENIES_NOTHING"; 2]),
+        ("secret/data/+/admin", &["POLICY_DENIES_NOTHING"; 2]),
         ("secret/data/*", &["POLICY_DENIES_NOTHING"]),
         ("secret/data/*/admin", &["POLICY_DENIES_NOTHING", "POLICY_PATH_LITERAL"]),
     ] {

@@ -32,6 +32,7 @@ pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
             let problem = literal_character(rule, facts)
                 .or_else(|| excess(rule, facts))
                 .or_else(|| missing_prefix(rule, &corrected, facts))
+                .or_else(|| overridden_denial(rule, &corrected))
                 .or_else(|| missing_mount(rule, facts));
             if let Some(Problem { check, what, fix }) = problem {
                 let fix = format!("{fix}\nthen: bao policy write {} FILE", shell_quote(name));
@@ -106,6 +107,20 @@ fn missing_prefix(rule: &Rule, rules: &[Rule], facts: &Facts) -> Option<Problem>
     }
     let has_twin = policy::applicable(rules, &format!("{mount}data/{}", below.path)).is_some_and(Rule::denies);
     (!has_twin).then(|| Problem::new(POLICY_DENIES_NOTHING, "denies nothing on", kv2_rules(mount, &below)))
+}
+
+/// Reports a denial with a `+` that loses to the grant of a folder above it, because the grant's wildcard comes later.
+fn overridden_denial(rule: &Rule, rules: &[Rule]) -> Option<Problem> {
+    if !rule.denies() || !rule.path.contains('+') {
+        return None;
+    }
+    let folders = rules.iter().filter(|grant| !grant.denies()).filter_map(|grant| grant.path.strip_suffix("/*"));
+    // If the denial covers the whole folder, the grant is a deliberate exception.
+    let inside =
+        |folder: &str| rule.below(&format!("{folder}/")).filter(|below| !matches!(below.path.as_str(), "" | "*"));
+    let mut paths = folders.filter_map(|folder| Some(format!("{folder}/{}", inside(folder)?.path)));
+    let allowed = paths.find(|path| policy::applicable(rules, path).is_some_and(|rule| !rule.denies()))?;
+    Some(Problem::new(POLICY_DENIES_NOTHING, "allows a folder that overrides its denial of", hcl(&allowed, &["deny"])))
 }
 
 fn missing_mount(rule: &Rule, facts: &Facts) -> Option<Problem> {
