@@ -10,7 +10,7 @@ import os
 import re
 import subprocess
 import sys
-from collections import deque, namedtuple
+from collections import ChainMap, UserDict, UserList, deque, namedtuple
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from types import MappingProxyType, SimpleNamespace
@@ -113,6 +113,9 @@ DERIVED = [
     f"Bearer {TOKEN}".encode(),
     bytearray(b"\xff " + TOKEN.encode()),
     deque([TOKEN]),
+    ChainMap({"key": TOKEN}),
+    UserDict(key=TOKEN),
+    UserList([TOKEN]),
     MappingProxyType({"key": TOKEN}),
     SimpleNamespace(key=TOKEN),
 ]

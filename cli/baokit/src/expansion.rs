@@ -63,7 +63,13 @@ impl<'a> Selection<'a> {
         for &offset in assignment.variables() {
             let before = assignment.value.get(previous..offset).unwrap_or_default();
             previous = offset;
-            let Some(Variable { name, .. }) = assignment.value.get(offset..).and_then(Variable::parse) else {
+            let text = assignment.value.get(offset..).unwrap_or_default();
+            let variable = Variable::parse(text);
+            // Compose has further forms, such as `${NAME:?error}`.
+            let in_other_form = || text.get(2..)?.split(|it: char| !it.is_ascii_alphanumeric() && it != '_').next();
+            let Some(name) =
+                variable.as_ref().map(|it| it.name).or_else(|| in_other_form().filter(|name| defined.contains(*name)))
+            else {
                 continue;
             };
             let next_reference = references.get(references.partition_point(|range| range.end <= offset));
@@ -71,7 +77,7 @@ impl<'a> Selection<'a> {
             // Tools disagree about `${A:-${B}}`, and about `$${A}`, which is an escape in Compose.
             let is_nested = before.starts_with("${") && !before.contains('}');
             let is_ambiguous = is_nested || before.ends_with('$');
-            if is_earlier(name) && !is_in_reference && !is_ambiguous {
+            if variable.is_some() && is_earlier(name) && !is_in_reference && !is_ambiguous {
                 selection.offsets.push(offset);
                 continue;
             }

@@ -1,5 +1,6 @@
 """Looks through aliases, unions and nested classes in the type annotations of settings."""
 
+from annotationlib import Format, get_annotations
 from collections.abc import Callable, Iterator
 from types import UnionType
 from typing import Annotated, Any, Literal, Union, get_args, get_origin, get_type_hints
@@ -60,7 +61,7 @@ def declared(cls: type) -> list[object]:
     try:
         return list(get_type_hints(cls, include_extras=True).values())
     except Exception:  # Evaluating an annotation can raise anything.
-        hints = [hint for base in cls.__mro__ for hint in getattr(base, "__annotations__", {}).values()]
+        hints = [hint for base in cls.__mro__ for hint in get_annotations(base, format=Format.FORWARDREF).values()]
         return [getattr(hint, "__forward_arg__", hint) for hint in hints]
 
 

@@ -2,7 +2,7 @@
 
 import builtins
 import logging
-from collections import deque
+from collections import ChainMap, UserDict, UserList, deque
 from collections.abc import MutableMapping
 from dataclasses import dataclass
 from types import MappingProxyType, SimpleNamespace
@@ -147,9 +147,9 @@ class Search:
                 return True
             if issubclass(kind, bytes | bytearray):
                 pending.append(_decode(value))
-            elif issubclass(kind, list | tuple | set | frozenset | deque):
+            elif issubclass(kind, list | tuple | set | frozenset | deque | UserList):
                 pending += value
-            elif issubclass(kind, (dict, MappingProxyType, _FROZEN_DICT)):
+            elif issubclass(kind, (dict, MappingProxyType, _FROZEN_DICT, ChainMap, UserDict)):
                 pending += value.values()
             elif kind is SimpleNamespace:
                 pending.append(vars(value))

@@ -45,7 +45,7 @@ fn name_of_an_earlier_line_is_expanded() {
         ("A=1\nC=${A}2\nB=${C}3", "123"),
         ("A=1\nE=\nB=${A:-x}${E:-y}${E}", "1y"),
         ("A=1\nC='${A}'\nB=${C}", "${A}"),
-        ("A=1\nB=${STAGE}${A}${UNSET:-x}${A:?}$A${", "${STAGE}1${UNSET:-x}${A:?}$A${"),
+        ("A=1\nB=${STAGE}${A}${UNSET:-x}${UNSET:?}$A${", "${STAGE}1${UNSET:-x}${UNSET:?}$A${"),
         ("A=1\nB='${A}'", "${A}"),
     ] {
         assert_value(&fixture, text, expected, false);
@@ -59,6 +59,7 @@ fn other_name_of_the_file_stays_with_a_warning() {
         ("B=marker${A}\nA=1", "marker${A}"),
         ("C=2\nB=${C}${A}\nA=1", "2${A}"),
         ("A=${UNSET:-x}\nB=${A}/y", "${A}/y"),
+        ("A=1\nB=${A:?missing}", "${A:?missing}"),
         ("A=1\nB=$${A}", "$${A}"),
         ("A=1\nB=${UNSET:-${A}}", "${UNSET:-${A}}"),
     ] {

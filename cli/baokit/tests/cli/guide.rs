@@ -43,6 +43,7 @@ fn command_for_a_kubernetes_secret_decodes_text_and_refuses_binary_data() {
         fixture.program("/bin/sh").args(["-c", &script]).env("PATH", &path).feed(manifest.to_string())
     };
     import(json!({"data": {"store": "/u3+7Q=="}})).failure(2, "binary");
+    import(json!({"kind": "List", "items": []})).failure(2, "select one Secret");
     assert_eq!(fixture.get("mail"), Value::Null);
     import(json!({"data": {"key": "w6kKMgo=", "empty": ""}})).success();
     import(json!({"stringData": {"user": "app"}})).success();

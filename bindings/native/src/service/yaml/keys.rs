@@ -7,7 +7,8 @@ use std::collections::{HashMap, HashSet};
 use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle};
 
 pub(super) const REPEATED_KEY: &str = "the same key twice";
-const REPEATED_MERGE: &str = "the key << twice; merge several maps with `<<: [*a, *b]`, where the first one wins";
+const REPEATED_MERGE: &str =
+    "the key << twice; merge several maps with `<<: [*a, *b]`, and put the one that should win first";
 
 /// The position in the open collections.
 #[derive(Default)]

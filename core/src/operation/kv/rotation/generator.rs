@@ -89,7 +89,8 @@ impl Generator {
             return Err(Self::invalid_value_error("its length must be at most 4096 characters"));
         }
         if (self.alphabet.len() as f64).powi(self.length as i32) < MIN_POSSIBLE_VALUES {
-            return Err(Self::invalid_value_error("its values have fewer than 80 bits and could be guessed"));
+            let error = Self::invalid_value_error("its values have fewer than 80 bits and could be guessed");
+            return Err(error.with_advice("raise its length, or list more characters; a-z is three, and so is hex"));
         }
         Ok(())
     }
