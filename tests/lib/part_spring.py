@@ -29,7 +29,7 @@ CLOUD_VAULT = {
 
 
 def spring(part: Part) -> None:
-    """the Spring Boot starter on Boot 4, and the build of the guide's example"""
+    """the Spring Boot starter, and the build of the guide's example"""
     env = _prepare(part)
     sources = [*EXAMPLE.glob("src/**/*.java")]
     mentions = [file.name for file in sources if "baokit" in file.read_text().lower()]
@@ -38,14 +38,14 @@ def spring(part: Part) -> None:
 
 
 def spring_more(part: Part) -> None:
-    """like spring, on Boot 3.5; the example across three replacements of its database user, also on Spring Cloud Vault"""
+    """the example across three replacements of its database user, also on Spring Cloud Vault; Liquibase 4; Boot 3 is refused"""
     env = _prepare(part)
     _load(part, "the example", [EXAMPLE / JAR], "example: ok", env)
-    _test(part, env, "-Pboot3")
+    _test(part, env, "-Pliquibase4", "-Dtest=MigrationTest,OwnershipTest")
     with tempfile.TemporaryDirectory() as folder:
         jar = _variant(part, Path(folder) / "boot-3", BOOT_3)
         other = _variant(part, Path(folder) / "cloud-vault", CLOUD_VAULT, TESTS / "cloud-vault.properties")
-        _load(part, "the example on Boot 3.5", [jar], "example: ok", env)
+        _load(part, "the example refuses to start on Boot 3.5", ["--boot-3", jar], "refusal: ok", env)
         _load(part, "the example beside Spring Cloud Vault", ["--cloud-vault", other, EXAMPLE / JAR], "comparison: ok", env)
 
 

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The starter's tests. They use the installed jar, and need the servers of spring_servers.py. -Pboot3 selects Boot 3.5. -->
+<!-- The starter's tests. They use the installed jar, and need the servers of spring_servers.py. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0"
          xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"
          xsi:schemaLocation="http://maven.apache.org/POM/4.0.0 http://maven.apache.org/xsd/maven-4.0.0.xsd">
@@ -12,27 +12,18 @@
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <maven.compiler.release>25</maven.compiler.release>
     <boot.version>4.2.1</boot.version>
-    <boot.sources>src/boot4/java</boot.sources>
     <cloud.version>5.1.1</cloud.version>
-    <!-- Boot 4 split these from Boot 3's larger modules. -->
-    <flyway.starter>spring-boot-starter-flyway</flyway.starter>
-    <liquibase.module>spring-boot-liquibase</liquibase.module>
-    <slice.module>spring-boot-data-jpa-test</slice.module>
-    <tracing.module>spring-boot-micrometer-tracing-opentelemetry</tracing.module>
   </properties>
 
   <profiles>
     <profile>
-      <id>boot3</id>
-      <properties>
-        <boot.version>3.5.16</boot.version>
-        <boot.sources>src/boot3/java</boot.sources>
-        <cloud.version>4.3.0</cloud.version>
-        <flyway.starter>spring-boot-starter</flyway.starter>
-        <liquibase.module>spring-boot-autoconfigure</liquibase.module>
-        <slice.module>spring-boot-test-autoconfigure</slice.module>
-        <tracing.module>spring-boot-actuator-autoconfigure</tracing.module>
-      </properties>
+      <!-- Applications may stay on Liquibase 4, because Boot's version 5 has another license. -->
+      <id>liquibase4</id>
+      <dependencyManagement>
+        <dependencies>
+          <dependency><groupId>org.liquibase</groupId><artifactId>liquibase-core</artifactId><version>4.33.0</version></dependency>
+        </dependencies>
+      </dependencyManagement>
     </profile>
   </profiles>
 
@@ -54,10 +45,10 @@
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-jdbc</artifactId></dependency>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-actuator</artifactId></dependency>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-validation</artifactId></dependency>
-    <dependency><groupId>org.springframework.boot</groupId><artifactId>${flyway.starter}</artifactId></dependency>
-    <dependency><groupId>org.springframework.boot</groupId><artifactId>${liquibase.module}</artifactId></dependency>
-    <dependency><groupId>org.springframework.boot</groupId><artifactId>${slice.module}</artifactId></dependency>
-    <dependency><groupId>org.springframework.boot</groupId><artifactId>${tracing.module}</artifactId></dependency>
+    <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-flyway</artifactId></dependency>
+    <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-liquibase</artifactId></dependency>
+    <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-data-jpa-test</artifactId></dependency>
+    <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-micrometer-tracing-opentelemetry</artifactId></dependency>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-data-jpa</artifactId></dependency>
     <dependency><groupId>org.springframework.cloud</groupId><artifactId>spring-cloud-context</artifactId><version>${cloud.version}</version></dependency>
     <dependency><groupId>org.springframework.cloud</groupId><artifactId>spring-cloud-starter-openfeign</artifactId><version>${cloud.version}</version></dependency>
@@ -74,7 +65,7 @@
   </dependencies>
 
   <build>
-    <directory>${project.basedir}/../../../target/spring-tests/${boot.version}</directory>
+    <directory>${project.basedir}/../../../target/spring-tests</directory>
     <plugins>
       <plugin>
         <artifactId>maven-resources-plugin</artifactId>
@@ -84,17 +75,6 @@
         <artifactId>maven-compiler-plugin</artifactId>
         <version>3.16.0</version>
         <configuration><parameters>true</parameters></configuration>
-        <executions>
-          <execution>
-            <id>default-testCompile</id>
-            <configuration>
-              <compileSourceRoots>
-                <root>${project.basedir}/src/test/java</root>
-                <root>${project.basedir}/${boot.sources}</root>
-              </compileSourceRoots>
-            </configuration>
-          </execution>
-        </executions>
       </plugin>
       <plugin>
         <artifactId>maven-surefire-plugin</artifactId>

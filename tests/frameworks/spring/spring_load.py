@@ -79,14 +79,20 @@ def wait_until(condition: Callable[[], bool], event: str) -> None:
         time.sleep(0.5)
 
 
+def java(jar: str) -> list[str]:
+    return ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-jar", jar]
+
+
+def server_variables(port: int) -> dict[str, str]:
+    return {"PATH": os.environ["PATH"], "SERVER_ADDRESS": "127.0.0.1", "SERVER_PORT": str(port)}
+
+
 @contextmanager
 def start(jar: str, env: dict[str, str]) -> Iterator[Application]:
     """Starts the jar, and stops it with SIGTERM. Prints its log if anything fails."""
     port = free_port()
-    env = env | {"PATH": os.environ["PATH"], "SERVER_ADDRESS": "127.0.0.1", "SERVER_PORT": str(port)}
-    command = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-jar", jar]
     with tempfile.NamedTemporaryFile() as file, open(file.name) as reader:
-        with subprocess.Popen(command, env=env, stdout=file, stderr=file) as process:
+        with subprocess.Popen(java(jar), env=env | server_variables(port), stdout=file, stderr=file) as process:
 
             def log() -> str:
                 reader.seek(0)
@@ -150,6 +156,22 @@ def check(jar: str, env: dict[str, str], postgres: Postgres) -> None:
     print("example: ok")
 
 
+def check_refusal(jar: str) -> None:
+    """Checks that the example on Boot 3 stops before it obtains a user or creates a table."""
+    with start_servers() as (openbao, postgres):
+        env = prepare(openbao, postgres, COMPARISON_TTL, COMPARISON_MAX_TTL) | server_variables(free_port())
+        # An application that does start must exit too.
+        env["SPRING_MAIN_WEB_APPLICATION_TYPE"] = "none"
+        result = subprocess.run(java(jar), env=env, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=LIMIT)
+        if tables := postgres.sql("SELECT tablename, tableowner FROM pg_tables WHERE schemaname = 'public'"):
+            raise SystemExit(f"the application created tables: {tables}")
+        if postgres.count_logins("v-"):
+            raise SystemExit("the application logged in to the database")
+    if result.returncode != 1 or "baokit: the starter needs Spring Boot 4, but the application has 3." not in result.stdout:
+        raise SystemExit(f"exit status {result.returncode}, without the expected analysis:\n{result.stdout}")
+    print("refusal: ok")
+
+
 def measure(name: str, jar: str) -> int:
     """Runs the load until three times `max_ttl` after launch, and returns the number of failed requests."""
     with start_servers() as (openbao, postgres):
@@ -170,10 +192,13 @@ def compare(jar: str, cloud_vault_jar: str) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--cloud-vault", metavar="JAR", help="compares the example with this variant of it")
+    parser.add_argument("--boot-3", action="store_true", help="checks that the jar, which has Boot 3, refuses to start")
     parser.add_argument("jar")
     arguments = parser.parse_args()
     if arguments.cloud_vault:
         compare(arguments.jar, arguments.cloud_vault)
+    elif arguments.boot_3:
+        check_refusal(arguments.jar)
     else:
         with start_servers() as (openbao, postgres):
             check(arguments.jar, prepare(openbao, postgres, TTL, MAX_TTL), postgres)

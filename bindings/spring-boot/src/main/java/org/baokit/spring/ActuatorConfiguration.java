@@ -3,12 +3,14 @@ package org.baokit.spring;
 import org.baokit.BlockingClient;
 import org.springframework.boot.actuate.endpoint.SanitizingFunction;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
+import org.springframework.boot.health.autoconfigure.contributor.ConditionalOnEnabledHealthIndicator;
+import org.springframework.boot.health.contributor.HealthIndicator;
 import org.springframework.context.annotation.Bean;
 import org.springframework.core.Ordered;
 import org.springframework.core.annotation.Order;
 import org.springframework.core.env.ConfigurableEnvironment;
 
-/** Actuator's beans. The health types have different packages in Boot 3 and 4. */
+/** Actuator's beans. */
 final class ActuatorConfiguration {
   private ActuatorConfiguration() {}
 
@@ -28,39 +30,12 @@ final class ActuatorConfiguration {
     }
   }
 
-  @ConditionalOnClass(
-      name =
-          "org.springframework.boot.actuate.autoconfigure.health.ConditionalOnEnabledHealthIndicator")
-  static final class Boot3Health {
+  @ConditionalOnClass(HealthIndicator.class)
+  static final class Health {
     @Bean
-    @org.springframework.boot.actuate.autoconfigure.health.ConditionalOnEnabledHealthIndicator(
-        "baokit")
-    org.springframework.boot.actuate.health.HealthIndicator baokitHealthIndicator(
-        BlockingClient client) {
-      HealthCheck check = new HealthCheck(client);
-      return () -> {
-        HealthCheck.Result result = check.run();
-        return org.springframework.boot.actuate.health.Health.status(result.status())
-            .withDetails(result.details())
-            .build();
-      };
-    }
-  }
-
-  @ConditionalOnClass(name = "org.springframework.boot.health.contributor.HealthIndicator")
-  static final class Boot4Health {
-    @Bean
-    @org.springframework.boot.health.autoconfigure.contributor.ConditionalOnEnabledHealthIndicator(
-        "baokit")
-    org.springframework.boot.health.contributor.HealthIndicator baokitHealthIndicator(
-        BlockingClient client) {
-      HealthCheck check = new HealthCheck(client);
-      return () -> {
-        HealthCheck.Result result = check.run();
-        return org.springframework.boot.health.contributor.Health.status(result.status())
-            .withDetails(result.details())
-            .build();
-      };
+    @ConditionalOnEnabledHealthIndicator("baokit")
+    HealthIndicator baokitHealthIndicator(BlockingClient client) {
+      return new HealthCheck(client);
     }
   }
 }

@@ -17,8 +17,7 @@ import org.springframework.core.env.ConfigurableEnvironment;
 @ConditionalOnBooleanProperty(name = ClientSettings.ENABLED, matchIfMissing = true)
 @Import({
   ActuatorConfiguration.Sanitizer.class,
-  ActuatorConfiguration.Boot3Health.class,
-  ActuatorConfiguration.Boot4Health.class,
+  ActuatorConfiguration.Health.class,
   TelemetryConfiguration.Tracing.class,
   TelemetryConfiguration.Metrics.class
 })

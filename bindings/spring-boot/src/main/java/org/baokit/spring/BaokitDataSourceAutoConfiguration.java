@@ -13,12 +13,14 @@ import org.springframework.beans.factory.BeanFactory;
 import org.springframework.beans.factory.annotation.Qualifier;
 import org.springframework.beans.factory.config.BeanFactoryPostProcessor;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnBean;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnBooleanProperty;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingClass;
 import org.springframework.boot.context.properties.ConfigurationProperties;
 import org.springframework.boot.context.properties.EnableConfigurationProperties;
+import org.springframework.boot.jdbc.autoconfigure.JdbcConnectionDetails;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Conditional;
 import org.springframework.context.annotation.Import;
@@ -36,10 +38,7 @@ import org.springframework.util.StringUtils;
  */
 @AutoConfiguration(
     after = BaokitAutoConfiguration.class,
-    beforeName = {
-      BaokitDataSourceAutoConfiguration.BOOT_3,
-      BaokitDataSourceAutoConfiguration.BOOT_4
-    })
+    beforeName = BaokitDataSourceAutoConfiguration.BOOT_POOL)
 @ConditionalOnBooleanProperty(name = ClientSettings.ENABLED, matchIfMissing = true)
 @Import({
   BaokitDataSourceAutoConfiguration.PoolFromProperties.class,
@@ -48,10 +47,9 @@ import org.springframework.util.StringUtils;
   MigrationConfiguration.class
 })
 public final class BaokitDataSourceAutoConfiguration {
-  static final String BOOT_3 =
-      "org.springframework.boot.autoconfigure.jdbc.DataSourceAutoConfiguration";
-  static final String BOOT_4 =
+  static final String BOOT_POOL =
       "org.springframework.boot.jdbc.autoconfigure.DataSourceAutoConfiguration";
+  static final String DETAILS = "org.springframework.boot.jdbc.autoconfigure.JdbcConnectionDetails";
   static final String HIKARI = "com.zaxxer.hikari.HikariDataSource";
   static final String CREDENTIAL = "baokitCredential";
   static final String POOL = "dataSource";
@@ -85,9 +83,7 @@ public final class BaokitDataSourceAutoConfiguration {
 
   @Conditional(PropertyConditions.Credential.class)
   @ConditionalOnClass(name = HIKARI)
-  @ConditionalOnMissingBean(
-      value = DataSource.class,
-      type = {ConnectionDetails.BOOT_3, ConnectionDetails.BOOT_4})
+  @ConditionalOnMissingBean(value = DataSource.class, type = DETAILS)
   @EnableConfigurationProperties
   @Import(PoolPostProcessor.Registration.class)
   static final class PoolFromProperties {
@@ -96,7 +92,6 @@ public final class BaokitDataSourceAutoConfiguration {
     KeptDataSource dataSource(
         @Qualifier(CREDENTIAL) BlockingKept credential, Environment environment) {
       rejectConflicts(environment);
-      // Boot's DataSourceProperties has different packages in Boot 3 and 4.
       String url = environment.getProperty(PREFIX + "url");
       if (url == null && !environment.containsProperty(PREFIX + "hikari.jdbc-url")) {
         throw new StartupException(
@@ -118,7 +113,8 @@ public final class BaokitDataSourceAutoConfiguration {
   }
 
   /** A {@code JdbcConnectionDetails} bean overrides the properties, as it does in Boot's pool. */
-  @Conditional({PropertyConditions.Credential.class, ConnectionDetails.IsBean.class})
+  @Conditional(PropertyConditions.Credential.class)
+  @ConditionalOnBean(type = DETAILS)
   @ConditionalOnClass(name = HIKARI)
   @ConditionalOnMissingBean(DataSource.class)
   @EnableConfigurationProperties
@@ -127,9 +123,11 @@ public final class BaokitDataSourceAutoConfiguration {
     @Bean(POOL)
     @ConfigurationProperties(PREFIX + "hikari")
     HikariDataSource dataSource(BeanFactory beans, Environment environment) {
-      ConnectionDetails details = new ConnectionDetails(beans);
-      HikariConfig config = PoolFromProperties.config(details.url(), details.driver(), environment);
-      if (!StringUtils.hasText(details.username())) {
+      JdbcConnectionDetails details = beans.getBean(JdbcConnectionDetails.class);
+      HikariConfig config =
+          PoolFromProperties.config(
+              details.getJdbcUrl(), details.getDriverClassName(), environment);
+      if (!StringUtils.hasText(details.getUsername())) {
         rejectConflicts(environment);
         return new KeptDataSource(config, beans.getBean(CREDENTIAL, BlockingKept.class));
       }
@@ -141,8 +139,8 @@ public final class BaokitDataSourceAutoConfiguration {
       // The constructor that takes a config would start the pool before its properties are bound.
       HikariDataSource pool = new HikariDataSource();
       config.copyStateTo(pool);
-      pool.setUsername(details.username());
-      pool.setPassword(details.password());
+      pool.setUsername(details.getUsername());
+      pool.setPassword(details.getPassword());
       return pool;
     }
   }

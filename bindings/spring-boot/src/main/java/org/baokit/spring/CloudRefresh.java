@@ -1,8 +1,6 @@
 package org.baokit.spring;
 
-import java.util.Collections;
 import java.util.Map;
-import java.util.WeakHashMap;
 import java.util.function.Function;
 import org.springframework.boot.context.config.ConfigDataLoaderContext;
 import org.springframework.boot.context.event.ApplicationEnvironmentPreparedEvent;
@@ -10,7 +8,6 @@ import org.springframework.context.ApplicationContext;
 import org.springframework.core.env.ConfigurableEnvironment;
 import org.springframework.core.env.MapPropertySource;
 import org.springframework.util.ClassUtils;
-import org.springframework.util.ReflectionUtils;
 
 /**
  * Supports Spring Cloud's refresh, such as {@code /actuator/refresh}.
@@ -25,27 +22,20 @@ final class CloudRefresh {
   private static final ClassLoader LOADER = CloudRefresh.class.getClassLoader();
   private static final boolean IS_AVAILABLE = ClassUtils.isPresent(REFRESHER, LOADER);
 
-  /** By bootstrap context. Its registry isn't used, because its package differs in Boot 3 and 4. */
-  private static final Map<Object, Function<SecretLocation, ImportedSecret>> READERS =
-      Collections.synchronizedMap(new WeakHashMap<>());
-
   private CloudRefresh() {}
 
   /** Prepares an application for refreshes. {@code importer} is null if it has no imports. */
   static void prepare(ApplicationEnvironmentPreparedEvent event, SecretImporter importer) {
     if (IS_AVAILABLE) {
-      READERS.put(
-          bootstrapContext(ApplicationEnvironmentPreparedEvent.class, event),
-          importer == null ? CloudRefresh::rejectFirstImport : importer::readAgain);
+      Reader reader = importer == null ? CloudRefresh::rejectFirstImport : importer::readAgain;
+      event.getBootstrapContext().register(Reader.class, _ -> reader);
       excludePools(event.getEnvironment());
     }
   }
 
   /** Returns the function that reads an import if this load is a refresh, or else null. */
   static Function<SecretLocation, ImportedSecret> reader(ConfigDataLoaderContext context) {
-    return IS_AVAILABLE
-        ? READERS.get(bootstrapContext(ConfigDataLoaderContext.class, context))
-        : null;
+    return context.getBootstrapContext().getOrElse(Reader.class, null);
   }
 
   static boolean isEnabled(ApplicationContext context) {
@@ -67,7 +57,5 @@ final class CloudRefresh {
         "restart it");
   }
 
-  private static <T> Object bootstrapContext(Class<T> type, T owner) {
-    return ReflectionUtils.invokeMethod(ClassUtils.getMethod(type, "getBootstrapContext"), owner);
-  }
+  private interface Reader extends Function<SecretLocation, ImportedSecret> {}
 }

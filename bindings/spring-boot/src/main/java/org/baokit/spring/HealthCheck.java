@@ -5,6 +5,8 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 import org.baokit.BaokitException;
 import org.baokit.BlockingClient;
+import org.springframework.boot.health.contributor.Health;
+import org.springframework.boot.health.contributor.HealthIndicator;
 
 /**
  * Checks that OpenBao accepts the client's token.
@@ -12,30 +14,33 @@ import org.baokit.BlockingClient;
  * <p>A failure is {@code DEGRADED}, which Boot leaves out of the overall status: a restart wouldn't
  * help, and would lose the secrets that the application has.
  */
-final class HealthCheck {
+final class HealthCheck implements HealthIndicator {
   /** Less than the default timeout of a Kubernetes probe. */
   private static final long WAIT_MILLIS = 500;
 
   private static final long DEADLINE_SECONDS = 5;
+  private static final Health SLOW =
+      degraded(Map.of("error", "no result within " + WAIT_MILLIS + " ms"));
 
   private final BlockingClient client;
-  private CompletableFuture<Result> request;
+  private CompletableFuture<Health> request;
 
   /** The result for callers that can't wait for the request. */
-  private volatile Result fallback = Result.SLOW;
+  private volatile Health fallback = SLOW;
 
   HealthCheck(BlockingClient client) {
     this.client = client.withTimeout(DEADLINE_SECONDS, TimeUnit.SECONDS);
   }
 
-  Result run() {
+  @Override
+  public Health health() {
     return sharedRequest()
         .copy()
         .completeOnTimeout(fallback, WAIT_MILLIS, TimeUnit.MILLISECONDS)
         .join();
   }
 
-  private synchronized CompletableFuture<Result> sharedRequest() {
+  private synchronized CompletableFuture<Health> sharedRequest() {
     if (request == null || request.isDone()) {
       request = CompletableFuture.supplyAsync(this::lookUpToken, HealthCheck::startThread);
     }
@@ -48,25 +53,20 @@ final class HealthCheck {
     thread.start();
   }
 
-  private Result lookUpToken() {
+  private Health lookUpToken() {
     try {
       client.request("GET", "auth/token/lookup-self").close();
-      fallback = Result.SLOW;
-      return Result.UP;
+      fallback = SLOW;
+      return Health.up().build();
     } catch (BaokitException error) {
-      fallback = Result.degraded(Map.of("error", error.getCode(), "advice", error.getAdvice()));
+      fallback = degraded(Map.of("error", error.getCode(), "advice", error.getAdvice()));
     } catch (InterruptedException error) {
       Thread.currentThread().interrupt();
     }
     return fallback;
   }
 
-  record Result(String status, Map<String, String> details) {
-    static final Result UP = new Result("UP", Map.of());
-    static final Result SLOW = degraded(Map.of("error", "no result within " + WAIT_MILLIS + " ms"));
-
-    static Result degraded(Map<String, String> details) {
-      return new Result("DEGRADED", details);
-    }
+  private static Health degraded(Map<String, String> details) {
+    return Health.status("DEGRADED").withDetails(details).build();
   }
 }

@@ -16,6 +16,7 @@ import org.springframework.beans.factory.ObjectProvider;
 import org.springframework.beans.factory.config.BeanPostProcessor;
 import org.springframework.beans.factory.config.ConfigurableBeanFactory;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
+import org.springframework.boot.flyway.autoconfigure.FlywayConfigurationCustomizer;
 import org.springframework.boot.jdbc.init.DataSourceScriptDatabaseInitializer;
 import org.springframework.boot.sql.init.DatabaseInitializationMode;
 import org.springframework.boot.sql.init.DatabaseInitializationSettings;
@@ -30,8 +31,7 @@ import org.springframework.orm.jpa.AbstractEntityManagerFactoryBean;
 /** Connects each tool that creates tables to the {@link OwnerRole}. */
 @Conditional(PropertyConditions.CredentialOrOwnerRole.class)
 @Import({
-  MigrationConfiguration.Boot3Flyway.class,
-  MigrationConfiguration.Boot4Flyway.class,
+  MigrationConfiguration.Flyway.class,
   MigrationConfiguration.Liquibase.class,
   MigrationConfiguration.Scripts.class,
   MigrationConfiguration.Hibernate.class
@@ -48,26 +48,11 @@ final class MigrationConfiguration {
       name = {
         HIKARI,
         "org.flywaydb.core.Flyway",
-        "org.springframework.boot.autoconfigure.flyway.FlywayConfigurationCustomizer"
-      })
-  static final class Boot3Flyway {
-    @Bean
-    org.springframework.boot.autoconfigure.flyway.FlywayConfigurationCustomizer
-        baokitFlywayCustomizer(OwnerRole owner) {
-      return flyway -> flyway.dataSource(owner.applyToFlyway(flyway.getDataSource()));
-    }
-  }
-
-  @ConditionalOnClass(
-      name = {
-        HIKARI,
-        "org.flywaydb.core.Flyway",
         "org.springframework.boot.flyway.autoconfigure.FlywayConfigurationCustomizer"
       })
-  static final class Boot4Flyway {
+  static final class Flyway {
     @Bean
-    org.springframework.boot.flyway.autoconfigure.FlywayConfigurationCustomizer
-        baokitFlywayCustomizer(OwnerRole owner) {
+    FlywayConfigurationCustomizer baokitFlywayCustomizer(OwnerRole owner) {
       return flyway -> flyway.dataSource(owner.applyToFlyway(flyway.getDataSource()));
     }
   }

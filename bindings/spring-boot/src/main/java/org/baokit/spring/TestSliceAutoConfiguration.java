@@ -13,12 +13,9 @@ import org.springframework.context.annotation.Import;
 @AutoConfiguration(
     afterName =
         "org.springframework.boot.testcontainers.service.connection.ServiceConnectionAutoConfiguration",
-    beforeName = {
-      BaokitDataSourceAutoConfiguration.BOOT_3,
-      BaokitDataSourceAutoConfiguration.BOOT_4
-    })
+    beforeName = BaokitDataSourceAutoConfiguration.BOOT_POOL)
 @Conditional(PropertyConditions.Credential.class)
 @ConditionalOnProperty(name = "spring.test.database.replace", havingValue = "none")
-@ConditionalOnMissingBean(type = {ConnectionDetails.BOOT_3, ConnectionDetails.BOOT_4})
+@ConditionalOnMissingBean(type = BaokitDataSourceAutoConfiguration.DETAILS)
 @Import({BaokitAutoConfiguration.class, BaokitDataSourceAutoConfiguration.class})
 final class TestSliceAutoConfiguration {}

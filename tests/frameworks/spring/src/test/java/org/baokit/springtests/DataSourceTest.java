@@ -17,11 +17,12 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.beans.factory.config.DestructionAwareBeanPostProcessor;
+import org.springframework.boot.jdbc.autoconfigure.JdbcConnectionDetails;
 import org.springframework.context.ApplicationContext;
 import org.springframework.jdbc.core.JdbcTemplate;
 
 class DataSourceTest extends ApplicationFixture {
-  static class UrlOnly implements Boot.ConnectionDetails {
+  static class UrlOnly implements JdbcConnectionDetails {
     @Override
     public String getJdbcUrl() {
       return Servers.DATABASE;

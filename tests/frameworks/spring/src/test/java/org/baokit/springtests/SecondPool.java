@@ -6,11 +6,12 @@ import org.baokit.BlockingKept;
 import org.baokit.KeptDataSource;
 import org.springframework.beans.factory.annotation.Qualifier;
 import org.springframework.boot.context.properties.ConfigurationProperties;
+import org.springframework.boot.flyway.autoconfigure.FlywayDataSource;
 import org.springframework.context.annotation.Bean;
 
 /** The guide's second pool. */
 class SecondPool {
-  @Boot.ForFlyway
+  @FlywayDataSource
   @Bean(defaultCandidate = false)
   @ConfigurationProperties("migrations")
   KeptDataSource migrationPool(@Qualifier("migrationUser") BlockingKept user) {

@@ -9,6 +9,8 @@ import org.junit.jupiter.api.Nested;
 import org.junit.jupiter.api.Test;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.boot.autoconfigure.AutoConfigurationPackage;
+import org.springframework.boot.data.jpa.test.autoconfigure.DataJpaTest;
+import org.springframework.boot.jdbc.test.autoconfigure.AutoConfigureTestDatabase;
 import org.springframework.context.ApplicationContext;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.test.annotation.DirtiesContext;
@@ -40,10 +42,12 @@ class SliceTest {
   }
 
   @Nested
+  @DataJpaTest
   @DirtiesContext
   @ContextConfiguration(classes = Application.class)
   @TestPropertySource(properties = {PROPERTIES, "baokit.url=${TEST_OPENBAO}", "baokit.token=root"})
-  class Real extends Boot.RealSlice {
+  @AutoConfigureTestDatabase(replace = AutoConfigureTestDatabase.Replace.NONE)
+  class Real {
     @Test
     void usesTheCredentialAndMigratesAsOwner(@Autowired JdbcTemplate sql) {
       assertThat(sql.queryForList("SELECT session_user", String.class))
@@ -56,10 +60,11 @@ class SliceTest {
   }
 
   @Nested
+  @DataJpaTest
   @DirtiesContext
   @ContextConfiguration(classes = Application.class)
   @TestPropertySource(properties = {PROPERTIES, "spring.flyway.enabled=false"})
-  class Embedded extends Boot.EmbeddedSlice {
+  class Embedded {
     @Test
     void needsNoOpenBao(@Autowired ApplicationContext context) {
       assertThat(context.getBeansOfType(BlockingClient.class)).isEmpty();
