@@ -61,7 +61,7 @@
       <optional>true</optional>
     </dependency>
     <dependency>
-      <!-- The oldest supported version, which is Spring Boot 3.5's. -->
+      <!-- The oldest supported version. -->
       <groupId>io.opentelemetry</groupId>
       <artifactId>opentelemetry-api</artifactId>
       <version>1.49.0</version>
