@@ -117,7 +117,7 @@ pub async fn execute(arguments: Arguments, options: &mut Options, mut environmen
     // An env file doesn't get to claim that this is GitHub Actions.
     let masks = arguments.mask.then(|| Masks::new(&environment)).transpose()?;
     let inherited = Inherited::of(&environment);
-    let Loaded { outputs, expanded, mut file_names } = arguments.layers.load(&mut environment)?;
+    let Loaded { outputs, expanded, file_names } = arguments.layers.load(&mut environment)?;
     let mut wanted = References::new();
     for output in &outputs {
         for reference in output.references() {
@@ -138,24 +138,27 @@ pub async fn execute(arguments: Arguments, options: &mut Options, mut environmen
     let uris: Vec<_> = wanted.keys().map(|reference| reference.as_given()).collect();
     let provider = mounts::provider(&uris)?;
     let connects = !uris.is_empty() || options.dev || arguments.pass_token;
-    let is_direct = !options.dev && options.secrets_api.is_none() && !file_names.names(SECRETS_API);
-    let mut for_application = Environment::default();
-    if connects && is_direct && provider == Provider::OpenBao {
-        for_application = foreign::set_aside(&mut file_names, &mut environment, inherited.environment())?;
-    }
-    file_names.replace_inherited(&mut environment, inherited.environment(), provider);
+    let has_api =
+        options.secrets_api.is_some() || (file_names.names(SECRETS_API) && environment.text(SECRETS_API).is_some());
+    let reads_openbao = connects && provider == Provider::OpenBao && !options.dev && !has_api;
+    let shell = inherited.environment();
+    let has_own_vault = reads_openbao && foreign::is_for_application(&file_names, &environment, shell)?;
+    file_names.replace_inherited(&mut environment, shell, provider);
+    let for_client = has_own_vault.then(|| foreign::for_client(&file_names, &environment, shell));
     options.inherited = Some(inherited);
     let mut waiting = None;
     let connection = if connects {
-        let connection = options.open_for(&environment, &uris)?;
+        let connection = options.open_for(for_client.as_ref().unwrap_or(&environment), &uris)?;
         waiting = (!options.dev).then(|| Waiting::start(&connection.client));
         Some(options.prepare(connection, &uris).await?)
     } else {
         None
     };
-    for_application.iter().for_each(|(name, value)| environment.set(name, value));
     let token =
         connection.as_ref().filter(|_| arguments.pass_token).map(|it| PassedToken::of(&it.client)).transpose()?;
+    if let Some(for_client) = for_client.filter(|_| arguments.pass_token) {
+        passed_token::adopt_connection_settings(&for_client, &mut environment);
+    }
     match &connection {
         Some(Connection { server: Some(server), .. }) if serves_command => {
             credentials::point_at(server, &mut environment);

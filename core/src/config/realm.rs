@@ -26,6 +26,9 @@ impl Realm {
     /// The realms of both providers.
     pub const ALL: [Self; 4] = [Self::OpenBao, Self::Bao, Self::HashiCorp, Self::Vault];
 
+    /// The suffixes of the variables that hold an address.
+    pub const ADDRESSES: [&str; 3] = ["URL", "ADDR", "AGENT_ADDR"];
+
     /// Returns the realms that a client reads, by precedence: baokit's own, the official client's, and the other
     /// product's.
     #[must_use]
@@ -64,7 +67,7 @@ impl Realm {
         let settings = SETTINGS.iter().filter(move |it| it.is_credential && (self.is_own() || !it.has_own_prefix_only));
         let names = settings.flat_map(|it| it.variables).filter_map(|name| name.strip_prefix("*_"));
         // `BAO_TOKEN_PATH` is where `baokit login` stores its token, whichever server that is for.
-        names.filter(|name| *name != "TOKEN_PATH").map(move |name| self.variable(name))
+        names.filter(move |name| self.is_own() || *name != "TOKEN_PATH").map(move |name| self.variable(name))
     }
 
     /// Returns the address in the variable with `suffix`, unless it is unset or empty.
@@ -80,7 +83,7 @@ impl Realm {
 
     /// Returns all addresses that are set, including an agent's.
     pub fn addresses(self, lookup: Lookup<'_>) -> impl Iterator<Item = Address> {
-        ["URL", "ADDR", "AGENT_ADDR"].into_iter().filter_map(move |suffix| self.address(suffix, lookup))
+        Self::ADDRESSES.into_iter().filter_map(move |suffix| self.address(suffix, lookup))
     }
 
     /// Returns the server that the realm's credentials are for, if it names one.

@@ -38,10 +38,9 @@ fn certainty_of(uri: &str) -> Certainty {
     let has_key = uri.contains('#');
     // The colon may be all that is missing, as in `openbao+kv2//secret/db#user`.
     let has_scheme = split_scheme(uri).is_some() || (uri.contains("//") && has_key);
-    let ends_in_filter = uri.rsplit_once('|').is_some_and(|(_, name)| is_one_word(name));
     match is_one_word(uri) {
         true if has_scheme => Certainty::Certain,
-        false if has_key || ends_in_filter => Certainty::Spaced,
+        false if has_key => Certainty::Spaced,
         _ => Certainty::Possible,
     }
 }

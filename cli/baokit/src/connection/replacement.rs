@@ -34,7 +34,10 @@ impl FileNames {
             return;
         }
         self.remove_inherited(environment, [SECRETS_API]);
-        self.remove_inherited(environment, addresses(&realms, inherited).into_iter().map(|address| address.variable));
+        self.remove_inherited(
+            environment,
+            realms.iter().flat_map(|realm| Realm::ADDRESSES.map(|it| realm.variable(it))),
+        );
         if !assigned.iter().any(|address| address.is_agent()) {
             let nodes: Vec<_> = assigned.iter().flat_map(|address| address.valid_nodes()).cloned().collect();
             self.remove_credentials(environment, inherited, realms, &nodes);
@@ -88,7 +91,7 @@ impl FileNames {
         addresses(realms, environment).into_iter().filter(|address| self.assigns(&address.variable)).collect()
     }
 
-    fn assigns(&self, name: &str) -> bool {
+    pub fn assigns(&self, name: &str) -> bool {
         self.assigned.contains(&identity(name))
     }
 

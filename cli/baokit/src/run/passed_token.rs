@@ -22,6 +22,16 @@ const LOOKUP: &str = "auth/token/lookup-self";
 const AGENT_HAS_TOKEN: &str = "--pass-token has no token to pass, because an agent adds its own: \
     remove the flag and point the command at the agent, or connect to OpenBao directly";
 
+/// Replaces the CA and proxy of the application's own Vault with those of the `client`, whose token the tools will send.
+pub fn adopt_connection_settings(client: &Environment, environment: &mut Environment) {
+    for name in CA_SETTINGS.into_iter().chain(CONNECTION_SETTINGS).map(|suffix| Realm::Vault.variable(suffix)) {
+        match client.get(&name) {
+            Some(value) => environment.set(name, value),
+            None => environment.remove(&name),
+        }
+    }
+}
+
 pub struct PassedToken {
     client: Client,
     responder: Responder,

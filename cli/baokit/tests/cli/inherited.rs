@@ -46,7 +46,7 @@ fn render_all_refuses_a_reference_with_white_space() {
     for value in [
         "openbao+kv2://secret/db#api key",
         "optional:openbao+kv2://secret/my db#key",
-        "openbao+kv2://secret/my db | json",
+        "openbao+kv2://secret/db#a b | json",
     ] {
         let run =
             |flags: &[&str]| fixture.command(&["run"]).args(flags).args(["printenv", "A"]).env("A", value).finish();

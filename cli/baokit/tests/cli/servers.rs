@@ -172,11 +172,14 @@ fn applications_own_vault_address_never_redirects_references() {
             command.env_remove("BAO_ADDR").env(own, openbao.server.url()).finish()
         };
         let from = ["--from=secret/app"];
+        for line in ["BAOKIT_SECRETS_API=", "BAO_ADDR=", "OPENBAO_ADDR=http://127.0.0.1:1"] {
+            run(line, &from).failure(2, "add a BAO_ADDR= line");
+        }
         let stderr = run("", &from).failure(2, "add a BAO_ADDR= line");
         assert!(stderr.contains(&format!("these names: {own}, BAO_TOKEN")), "{stderr}");
         assert!(vault.server.requests().is_empty());
 
-        let kept = format!("VAULT_NAMESPACE=team\n{own}\nBAO_TOKEN");
+        let kept = format!("VAULT_NAMESPACE=team\nVAULT_PROXY_ADDR={url}\n{own}\nBAO_TOKEN");
         assert_eq!(run(&kept, &from).quiet(), format!("openbao team {url}\n"));
         assert!(vault.server.requests().is_empty());
 
@@ -187,4 +190,43 @@ fn applications_own_vault_address_never_redirects_references() {
         run("", &["--dev", "--from=optional:secret/app"]).success();
         vault.server.clear_requests();
     }
+}
+
+#[test]
+fn passed_token_does_not_go_through_the_applications_proxy() {
+    let (openbao, vault) = (server("openbao"), server("vault"));
+    openbao.file(".env", format!("VAULT_ADDR={0}\nVAULT_PROXY_ADDR={0}\nBAO_ADDR\nBAO_TOKEN", vault.server.url()));
+    let script = "echo $VAULT_ADDR ${VAULT_PROXY_ADDR-unset} ${BAO_PROXY_ADDR-unset}";
+    let printed = openbao.run(&["run", "--env-file=.env", "--pass-token", "sh", "-c", script]).success();
+    assert_eq!(printed, format!("{} unset unset\n", openbao.server.url()));
+}
+
+#[test]
+fn kept_address_brings_the_shells_namespace_and_any_kept_token() {
+    let (openbao, vault) = (server("openbao"), server("vault"));
+    openbao.file(".env", format!("VAULT_ADDR={}\nVAULT_NAMESPACE=app\nBAO_ADDR\nVAULT_TOKEN", vault.server.url()));
+    let mut command = openbao.command(&["run", "--env-file=.env", "--from=secret/app", "printenv", "NAME"]);
+    assert_eq!(command.env_remove("BAO_TOKEN").env("VAULT_TOKEN", "root").finish().quiet(), "openbao\n");
+    // The dev server has no namespaces, so its error shows which one was sent.
+    let outcome = command.env("BAO_NAMESPACE", "company").finish();
+    assert!(!outcome.status.success() && outcome.stderr.contains("BAO_NAMESPACE"), "{outcome:?}");
+    assert!(vault.server.requests().is_empty());
+}
+
+#[test]
+fn env_file_gets_no_token_from_the_inherited_servers_own_token_path() {
+    let (staging, production) = (server("staging"), server("production"));
+    production.file(".env", format!("BAO_ADDR={}", staging.server.url()));
+    let mut command = production.command(&["run", "--env-file=.env", "--from=secret/app", "true"]);
+    command.env_remove("BAO_TOKEN").env("OPENBAO_TOKEN_PATH", production.file("token", "root"));
+    command.finish().failure(2, "OPENBAO_TOKEN_PATH is for BAO_ADDR");
+    assert!(staging.server.requests().is_empty());
+}
+
+#[test]
+fn address_of_an_env_file_also_replaces_an_empty_one() {
+    let fixture = Fixture::new();
+    fixture.file(".env", format!("VAULT_ADDR={}", fixture.server.url()));
+    let mut command = fixture.command(&["run", "--env-file=.env", "sh", "-c", "echo ${BAO_ADDR-unset}"]);
+    assert_eq!(command.env("BAO_ADDR", "").finish().quiet(), "unset\n");
 }
