@@ -63,7 +63,8 @@ const LACKING: [(&str, &str, &str); 2] = [
 ];
 
 /// Methods that only hosts, the Secrets API and ha-cluster call, and the one behind each language's resolver.
-const FOR_HOSTS: [&str; 14] = [
+const FOR_HOSTS: [&str; 15] = [
+    "run_batch",
     "call_engine",
     "check_copy",
     "check_login",

@@ -80,7 +80,7 @@ export interface SharedOptions {
   verifyTls?: boolean | null | undefined;
   /** The deadline for a whole operation, including login, retries and queueing. The unit is seconds. Default: 30s. */
   timeout?: number | null | undefined;
-  /** The number of idle connections kept per node. Ignored in JavaScript, OkHttp and URLSession. Default: the value of `maxConcurrent`. */
+  /** The number of idle connections kept per node, except in JavaScript, OkHttp and URLSession. Default: the value of `maxConcurrent`. */
   poolSize?: number | null | undefined;
   /** How long before expiry a login's token is renewed, capped at a third of its lease. A token that you supply is renewed halfway through its lease instead. With 0, a supplied token is never renewed. The unit is seconds. Default: 600s. */
   renewalThreshold?: number | null | undefined;
@@ -167,7 +167,7 @@ export interface Variables {
   OPENBAO_VERIFY_SSL?: Variable | undefined;
   /** The deadline for a whole operation, including login, retries and queueing. `OPENBAO_CLIENT_TIMEOUT=0` selects the default, as in OpenBao's Go client. */
   OPENBAO_TIMEOUT?: Variable | undefined;
-  /** The number of idle connections kept per node. Ignored in JavaScript, OkHttp and URLSession. */
+  /** The number of idle connections kept per node, except in JavaScript, OkHttp and URLSession. It also limits the requests of one call (docs/reads.md#requests-at-a-time), but not below 8. */
   OPENBAO_POOL_SIZE?: Variable | undefined;
   /** How long before expiry a login's token is renewed, capped at a third of its lease. A token that you supply is renewed halfway through its lease instead. With 0, a supplied token is never renewed. */
   OPENBAO_TOKEN_RENEWAL_THRESHOLD?: Variable | undefined;

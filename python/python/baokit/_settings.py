@@ -117,7 +117,7 @@ class Settings(TypedDict, total=False):
     timeout: float | timedelta | None
     """The deadline for a whole operation, including login, retries and queueing. The unit is seconds. Default: 30s."""
     pool_size: int | None
-    """The number of idle connections kept per node. Ignored in JavaScript, OkHttp and URLSession. Default: the value of
+    """The number of idle connections kept per node, except in JavaScript, OkHttp and URLSession. Default: the value of
     `max_concurrent`."""
     renewal_threshold: float | timedelta | None
     """How long before expiry a login's token is renewed, capped at a third of its lease. A token that you supply is renewed
