@@ -139,9 +139,8 @@ impl NativeHost {
     async fn send_once(&self, request: &Request) -> Result<Response, Failure> {
         require_runtime()?;
         let clients = self.clients()?;
-        let (client, server_name) = clients
-            .for_request(request)
-            .map_err(|error| Failure::new(FailureKind::BeforeSend, error.to_string()))?;
+        let (client, server_name) =
+            clients.for_request(request).map_err(|error| Failure::new(FailureKind::BeforeSend, error.to_string()))?;
         let mut outgoing = to_reqwest(request, self.url(request)?, server_name)?;
         if let Some(Transfer::Upload(source)) = request.transfer() {
             *outgoing.body_mut() = Some(reqwest::Body::wrap(Upload::new(source).await?));
