@@ -8,7 +8,7 @@ from contextlib import contextmanager, suppress
 
 # A client sends a request's head in one piece, and only after the previous response.
 REQUEST_LINE = re.compile(rb"[A-Z]+ /v1/([^ ?]+)")
-# The paths of liveness queries, which the server answers without auditing them.
+# The paths of liveness queries, which the server doesn't audit.
 STATUS_PATHS = ("sys/health", "sys/leader", "sys/seal-status")
 CHUNK_BYTES = 65536
 

@@ -3,9 +3,9 @@
 mod bao_login;
 pub mod conflict;
 mod destination;
-pub mod foreign;
 pub mod mounts;
 mod own_login;
+pub mod own_vault;
 mod replacement;
 mod target;
 pub mod token;

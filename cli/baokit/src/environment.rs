@@ -27,7 +27,7 @@ impl Environment {
 
     /// Returns a variable unless it is unset or empty. Invalid Unicode is replaced, so that settings reject it.
     pub fn text(&self, name: &str) -> Option<String> {
-        self.get(name).filter(|value| !value.is_empty()).map(|value| value.to_string_lossy().into_owned())
+        self.lookup()(name).filter(|value| !value.is_empty())
     }
 
     /// Returns a function that looks up a variable like [`Self::text`], but also finds an empty one.

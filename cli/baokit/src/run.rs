@@ -33,7 +33,7 @@ use std::time::Duration;
 
 use baokit::Provider;
 
-use crate::connection::{Connection, Inherited, Options, SECRETS_API, foreign, mounts};
+use crate::connection::{Connection, Inherited, Options, SECRETS_API, mounts, own_vault};
 use crate::environment::Environment;
 use crate::error::{Error, Result};
 use delivery::{Layout, Naming};
@@ -142,9 +142,9 @@ pub async fn execute(arguments: Arguments, options: &mut Options, mut environmen
         options.secrets_api.is_some() || (file_names.names(SECRETS_API) && environment.text(SECRETS_API).is_some());
     let reads_openbao = connects && provider == Provider::OpenBao && !options.dev && !has_api;
     let shell = inherited.environment();
-    let has_own_vault = reads_openbao && foreign::is_for_application(&file_names, &environment, shell)?;
+    let has_own_vault = reads_openbao && own_vault::is_for_application(&file_names, &environment, shell)?;
     file_names.replace_inherited(&mut environment, shell, provider);
-    let for_client = has_own_vault.then(|| foreign::for_client(&file_names, &environment, shell));
+    let for_client = has_own_vault.then(|| own_vault::for_client(&file_names, &environment, shell));
     options.inherited = Some(inherited);
     let mut waiting = None;
     let connection = if connects {

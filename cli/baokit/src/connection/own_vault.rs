@@ -54,15 +54,18 @@ pub fn for_client(files: &FileNames, application: &Environment, shell: &Environm
 }
 
 fn unclear_error(theirs: &Address, ours: &[Address], shell: &Environment) -> Error {
-    let credentials = |realms: &[Realm]| -> Vec<_> {
+    let credentials_of = |realms: &[Realm]| -> Vec<_> {
         realms.iter().flat_map(|realm| realm.credentials()).filter(|name| shell.text(name).is_some()).collect()
     };
     // The application would take a `VAULT_` credential for its own, so name one only if there is no other.
-    let credentials =
-        Some(credentials(&OPENBAO)).filter(|own| !own.is_empty()).unwrap_or_else(|| credentials(&[Realm::Vault]));
+    let mut credentials = credentials_of(&OPENBAO);
+    if credentials.is_empty() {
+        credentials = credentials_of(&[Realm::Vault]);
+    }
     let addresses: Vec<_> = ours.iter().map(|address| address.variable.clone()).collect();
-    let (variable, inherited, names) =
-        (&theirs.variable, addresses.join(" and "), [addresses, credentials].concat().join(", "));
+    let variable = &theirs.variable;
+    let inherited = addresses.join(" and ");
+    let names = [addresses, credentials].concat().join(", ");
     let consequence = if theirs.is_agent() { ", which then also gets the inherited credential" } else { "" };
     Error::usage(format!(
         "the env file's {variable} names another server than the inherited {inherited}, so it is unclear which one has the \
