@@ -165,7 +165,7 @@ codes! {
     /// Another writer changed the secret first, so the check-and-set parameter no longer matches.
     CasConflict = "CAS_CONFLICT", Caller, 409, final, "read the secret again, then repeat the change if it still applies";
     /// Another process is rotating the secret.
-    RotationInProgress = "ROTATION_IN_PROGRESS", Caller, 409, final, "wait for it to finish; once its lease has expired, any process can resume it";
+    RotationInProgress = "ROTATION_IN_PROGRESS", Caller, 409, final, "wait for it to finish; once its lock has expired, any process can resume it";
     /// The rotation to resume was never recorded, or isn't the secret's latest one.
     RotationUnknown = "ROTATION_UNKNOWN", Caller, 404, final, "check the secret's versions, and baokit_rotation in its custom_metadata";
     /// The external step of a rotation, outside OpenBao, failed.

@@ -86,7 +86,7 @@ async fn run() -> Result<()> {
     let op = crash(&client, &roles).await?;
     let before = client.versions(SECRET).await?.current_version();
     step("crash", &format!("rotation {op} is interrupted after setting the password; the secret is version {before}"));
-    // With the operation ID, another process can resume immediately instead of waiting for the lease to expire.
+    // With the operation ID, another process can resume immediately instead of waiting for the lock to expire.
     let resumed = to_the_other_role(client.resume_rotation(op.as_str()));
     let done = client.rotate_applied(SECRET, &resumed, &roles).await?;
     step("resume", &format!("{} -> {}, to {}", done.old_version, done.new_version, user(&client).await?));

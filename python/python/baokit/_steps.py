@@ -19,13 +19,13 @@ class RotationSteps(Protocol):
     """A change outside OpenBao that is part of a rotation, such as a new database password.
 
     Each step may be plain or async, and fails by raising an exception. It must be idempotent, because recovery may
-    repeat it, and needs its own timeout. `old` and `new` are whole secrets, even if the URI has a fragment.
+    repeat it, and needs its own timeout. `old` and `new` are whole secrets, even if the URI has a `#key`.
     The call's timeout doesn't interrupt a step, and the rotation continues after a slow one.
 
     Use `expose()`: formatting a secret gives a placeholder. In `test`, it has a random suffix, so that a login with it fails.
 
     An optional step `create(old: Secret | None, generated: SecretValue)` returns the whole new secret, for example with the
-    other of two users. It runs under the lease, and only if the URI has no fragment and the rotation has no value. The
+    other of two users. It runs under the lock, and only if the URI has no `#key` and the rotation has no value. The
     other steps get its result alone. Once `test` has passed, a result that names only stored keys, none of them `None`,
     gains the others, unless `must_exist` is false.
     """

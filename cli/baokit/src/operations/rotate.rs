@@ -76,7 +76,7 @@ pub async fn execute(client: &Client, arguments: &Rotate, environment: &Environm
     };
     let format = arguments.target.format;
     if rotated.old_version == rotated.new_version {
-        return format.print(&json!(rotated), "Not due: the last rotation is recent, or still holds its lease.");
+        return format.print(&json!(rotated), "Not due: the last rotation is recent, or still holds its lock.");
     }
     if rotated.operation_id != rotation.operation_id() {
         output::note("this finished an earlier rotation; after a leak, rotate again without --if-older-than");
@@ -138,7 +138,7 @@ async fn run_steps(
     tokio::select! {
         biased;
         code = interruption::wait() => {
-            let message = "interrupted: to finish a rotation, run this again once its lease has expired; the test of \
+            let message = "interrupted: to finish a rotation, run this again once its lock has expired; the test of \
                            an edited secret is repeated after 50 minutes or more";
             Err(Error::new(code, message))
         }

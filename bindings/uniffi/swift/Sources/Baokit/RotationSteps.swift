@@ -24,7 +24,7 @@ public protocol RotationSteps: Sendable {
 
 /// Steps that also build the new secret, for alternating users or for keys that a provider issues.
 public protocol CreatingRotationSteps: RotationSteps {
-    /// Returns the secret or its changed keys, with `generated.exposeValue()` as its password. It runs under the lease,
+    /// Returns the secret or its changed keys, with `generated.exposeValue()` as its password. It runs under the lock,
     /// and only if the URI has no `#key` and the rotation has no value.
     func create(old: Secret?, generated: SecretValue) async throws -> Value
 }

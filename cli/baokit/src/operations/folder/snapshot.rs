@@ -77,7 +77,7 @@ impl<'a> Snapshot<'a> {
     pub async fn reject_rotation(&self) -> Result<()> {
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         if Rotation::is_running(self.metadata.custom_metadata(), now) {
-            return Err(self.rotation_error("a rotation holds its lease: try again when that has ended"));
+            return Err(self.rotation_error("a rotation holds its lock: try again when that has ended"));
         }
         if self.is_stage() && self.is_live().await? {
             return Err(self.rotation_error(

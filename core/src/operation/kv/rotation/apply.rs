@@ -6,7 +6,7 @@ use crate::secret::{Secret, SecretValue};
 /// once with the same values: after a failure, the next call may `apply` again, or test the stored and the new value.
 ///
 /// A step that hangs blocks the operation forever, so give each step a timeout below the client's deadline. After a
-/// slower step, the rotation renews its lease and continues, so the call can outlast that deadline.
+/// slower step, the rotation renews its lock and continues, so the call can outlast that deadline.
 ///
 /// A step's error message becomes part of the rotation's error, so it must not contain a secret.
 ///
@@ -58,7 +58,7 @@ pub trait Apply {
     }
 
     /// Returns the whole new secret, for example with the other of two users, or with a key that a provider issues. It
-    /// runs under the lease, and only if the URI has no `#key` and the rotation has neither a value nor `make`.
+    /// runs under the lock, and only if the URI has no `#key` and the rotation has neither a value nor `make`.
     ///
     /// [`apply`](Self::apply) and [`test`](Self::test) get the result alone. Its shape isn't checked, so let `test` reject
     /// a wrong one. After that, a result that names only stored keys, none of them null, gains the secret's other keys.

@@ -122,7 +122,7 @@ pub(super) fn next_step(record: Option<Record>, rotator: Rotator<'_>, now: Durat
     let busy = |record: &Record| {
         let left = record.until.saturating_sub(now.as_secs());
         let state = if record.stopped { "has failed" } else { "is running" };
-        let reason = format!("rotation {} {state}; its lease expires in {left} s", record.op);
+        let reason = format!("rotation {} {state}; its lock expires in {left} s", record.op);
         refused(Code::RotationInProgress, reason)
     };
     let Some(record) = record.filter(|record| !rotator.resumes || record.op == rotator.op) else {

@@ -156,7 +156,7 @@ impl<H: Host, A: Apply> RotationRun<'_, H, A> {
     }
 
     pub fn lease_lost_error(&self) -> Error {
-        let reason = "its lease expired, or it was resumed: another process may be working on it";
+        let reason = "its lock expired, or it was resumed: another process may be working on it";
         self.error(Code::RotationInProgress, reason)
     }
 }

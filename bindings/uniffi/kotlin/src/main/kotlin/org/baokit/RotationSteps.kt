@@ -33,7 +33,7 @@ public interface RotationSteps {
 /** [RotationSteps] that also build the new secret, for alternating users or for keys that a provider issues. */
 public interface CreatingRotationSteps : RotationSteps {
     /**
-     * Returns the secret or its changed keys, with `generated.exposeString()` as its password. It runs under the lease, and only if
+     * Returns the secret or its changed keys, with `generated.exposeString()` as its password. It runs under the lock, and only if
      * the URI has no `#key` and the rotation has no value.
      */
     public suspend fun create(old: Secret?, generated: SecretValue): Map<String, Any?>
