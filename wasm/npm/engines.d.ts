@@ -109,6 +109,13 @@ export class Plaintext {
  * then continues.
  *
  * Use `expose()`: formatting a secret gives a placeholder. In `test`, it has a random suffix, so that a login with it fails.
+ *
+ * Formatting the object that `next.expose()` returns throws a `TypeError`. So does formatting or serializing `next.password`,
+ * if that is the URI's key, contains the generated value, or is the only key that changes. Other properties, such as
+ * `old.user`, are `undefined`.
+ *
+ * A step can log its argument, also with pino's `redact`. If it passes `next.expose()` to Node's `fetch` as its `headers`,
+ * this check adds a harmless header, `tostring`.
  */
 export interface RotationSteps {
   /** Applies the new value, for example with `ALTER ROLE … PASSWORD`. */
@@ -122,7 +129,7 @@ export interface RotationSteps {
 /** Steps that also build the new secret, for alternating users or for keys that a provider issues. */
 export interface CreatingRotationSteps extends RotationSteps {
   /**
-   * Returns the secret or its changed keys, with `generated.expose()` as its password. It runs under the lease, and only if the
+   * Returns the secret or its changed keys, with `generated.expose()` as its password. It runs under the lock, and only if the
    * URI has no `#key` and the rotation has no `value`.
    */
   create(old: Secret | null, generated: SecretValue): object | PromiseLike<object>;

@@ -89,7 +89,7 @@ struct History {
     recovery: Recovery,
 }
 
-/// Returns the name of the accepted loss that explains `harm`, if any. docs/rotation.md lists them.
+/// Returns the name of the accepted loss that explains `harm`, if any. docs/limits/rotation.md lists them.
 fn accepted_loss(history: &History, harm: Harm) -> Option<&'static str> {
     let has = |intervention| history.interventions.contains(&intervention);
     let overlaps = matches!(history.fault, Fault::Pause(_));

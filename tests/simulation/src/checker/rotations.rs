@@ -258,7 +258,7 @@ pub(crate) fn external(case: &Case<'_>, held: &BTreeMap<String, Value>, tally: &
         let previous = writes.next();
         let value_at = |pos: Option<usize>| pos.and_then(|pos| case.wrote(pos)).map_or(&Value::Null, |(.., it)| it);
         let wanted = value_at(newest);
-        // docs/rotation.md: an interrupted call's write may arrive after a resumed call has undone the change.
+        // docs/limits/rotation.md: an interrupted call's write may arrive after a resume has undone the change.
         let is_late_write = newest.is_some_and(|pos| is_late_write_of_unclear_rotation(case, pos));
         let may_differ = match record.phase {
             Phase::Begun => true,

@@ -1,7 +1,8 @@
 //! Tests a version that no rotation has published, such as a rollback or a manual edit.
 //!
 //! A scheduled call that isn't due would otherwise report success for a whole period while logins fail. Failed logins
-//! can lock an account, so one job claims the test with `metadata_cas`, and all jobs share its result.
+//! can lock an account, so one job claims the test with `metadata_cas`, and all jobs share its result. Claiming
+//! a test and storing its result are two metadata writes.
 //!
 //! A failure never causes a rotation: with alternating users, that could disable the user that is in use. So the result
 //! has its own metadata key: a failure in the rotation record would start a recovery.
