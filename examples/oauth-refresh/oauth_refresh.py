@@ -35,7 +35,7 @@ class Refresh:
 
     async def create(self, old: Secret, _generated: SecretValue) -> dict[str, Any]:
         tokens: dict[str, Any] = old.expose()
-        # Another process may have refreshed them before this one got the lease.
+        # Another process may have refreshed them before this one got the lock.
         if is_fresh(tokens):
             return tokens
         return to_secret(await self.exchange(tokens["refresh_token"]), tokens["refresh_token"])
