@@ -1,10 +1,12 @@
 """Checks the table of docs/guide/policies.md: each row's policy allows its task, and no capability in it is spare.
 
-It also checks the rule for a rotation's stage, which the ready-made policies have as a comment.
+It also checks the rule for a rotation's stage, which the ready-made policies have as a comment, and the policy of
+docs/limits/policies.md for a rotation that creates its secret.
 
 The suite `guide` runs this with the Python package, as the root of a real server that has the guide's engines.
 """
 
+import json
 import os
 import re
 import sys
@@ -17,7 +19,9 @@ from baokit.testing import DevServer
 
 ROOT = Path(__file__).resolve().parents[2]
 PAGE = (ROOT / "docs" / "guide" / "policies.md").read_text()
+LIMITS = (ROOT / "docs" / "limits" / "policies.md").read_text()
 READY_MADE = ["docs/guide/connect.md", "examples/deploy/policy.hcl"]
+HCL = re.compile(r"```hcl\n(.*?)```", re.DOTALL)
 ROW = re.compile(r"^\| \[(.+?)\].* \| (`.*` on `.*`) \|$", re.MULTILINE)
 MOUNTS = ["secret", "openbao+transit:transit", "openbao+pki:pki", "openbao+database:database"]
 FOLDER = "openbao+kv2://secret/app/"
@@ -74,6 +78,18 @@ def rotate_applied(client: Client, root: Client, name: str = "api") -> None:
         client.rotate_applied(FOLDER + name, client.rotation(), Steps(is_down=True))
     require(client.rotate_applied(FOLDER + name, client.rotation(), Steps()).is_recorded)
     require(f"{name}.baokit-stage" not in root.list(FOLDER))
+
+
+def create_by_rotation(client: Client, root: Client) -> None:
+    root.kv2("secret").destroy_secret("app/api")
+    require(client.rotate_with(f"{URI}#token", client.rotation(must_exist=False)).is_recorded)
+    # The call also succeeds if it can't record that it has finished.
+    require([status.state for status in root.rotation_status(FOLDER) if status.key == "token"] == ["ok"])
+
+
+def monitor_rotations(client: Client, root: Client) -> None:
+    root.rotate_with(f"{URI}#token", root.rotation())
+    require(any(status.key == "token" for status in client.rotation_status(FOLDER)))
 
 
 def list_recursively(client: Client, _: Client) -> None:
@@ -133,6 +149,7 @@ TASKS: dict[str, Task] = {
     "Change keys with `patch()`": lambda client, _: client.patch(URI, {"user": "app", "token": None}),
     "Rotate with crash recovery": lambda client, _: require(client.rotate_with(f"{URI}#token", client.rotation()).is_recorded),
     "Rotate with `rotate_applied()`": rotate_applied,
+    "Monitor rotations": monitor_rotations,
     "List a folder": lambda client, _: require("api" in client.list(FOLDER)),
     "List recursively, or search by name": list_recursively,
     "List the keys of a secret": lambda client, _: client.kv2("secret").subkeys("app/api"),
@@ -160,6 +177,7 @@ TASKS: dict[str, Task] = {
 # What the page's read-only policy allows.
 READ_ONLY = {
     "Read a secret",
+    "Monitor rotations",
     "List a folder",
     "List recursively, or search by name",
     "List versions",
@@ -171,6 +189,11 @@ READ_ONLY = {
 def parse(cell: str) -> list[Grant]:
     rules = (rule.replace("`", "").split(" on ") for rule in cell.split("<br>"))
     return [(capability, path) for capabilities, path in rules for capability in capabilities.split(", ")]
+
+
+def parse_hcl(rules: str) -> list[Grant]:
+    found = re.findall(r'path "(.+?)" +{ capabilities = (.+) }', rules)
+    return [(capability, path) for path, capabilities in found for capability in json.loads(capabilities)]
 
 
 def policy(grants: list[Grant]) -> str:
@@ -200,11 +223,11 @@ def allows(root: Client, url: str, rules: str, task: Task) -> bool:
     return False
 
 
-def check_row(root: Client, url: str, title: str, grants: list[Grant]) -> Iterator[str]:
-    if not allows(root, url, policy(grants), TASKS[title]):
+def check_row(root: Client, url: str, title: str, grants: list[Grant], task: Task) -> Iterator[str]:
+    if not allows(root, url, policy(grants), task):
         yield f"{title}: the policy doesn't allow it"
     for grant in grants:
-        if allows(root, url, policy([other for other in grants if other != grant]), TASKS[title]):
+        if allows(root, url, policy([other for other in grants if other != grant]), task):
             yield f"{title}: it doesn't need {' on '.join(grant)}"
 
 
@@ -244,16 +267,18 @@ def problems() -> Iterator[str]:
     with DevServer() as server, Client.from_env(server.env) as root:
         root.request("POST", "sys/mounts/database", {"type": "database"})
         root.request("POST", "database/roles/app", {"default_ttl": "10m"})
-        yield from check_row(root, server.env["OPENBAO_URL"], DATABASE_TASK, rows.pop(DATABASE_TASK))
+        yield from check_row(root, server.env["OPENBAO_URL"], DATABASE_TASK, rows.pop(DATABASE_TASK), lease)
 
     url = os.environ["BAO_ADDR"]
-    # The first block. The tests of the command cover the rule for large folders.
-    read_only, _ = re.findall(r"```hcl\n(.*?)```", PAGE, re.DOTALL)
+    [read_only] = HCL.findall(PAGE)
+    # The tests of the command cover the first block, the rule for large folders.
+    _, creating = HCL.findall(LIMITS)
     with Client.from_env(allowed_mounts=MOUNTS) as root:
         for title, grants in rows.items():
-            yield from check_row(root, url, title, grants)
+            yield from check_row(root, url, title, grants, TASKS[title])
             if allows(root, url, read_only, TASKS[title]) != (title in READ_ONLY):
                 yield f"{title}: the read-only policy must {'allow' if title in READ_ONLY else 'deny'} it"
+        yield from check_row(root, url, "A rotation creates the secret", parse_hcl(creating), create_by_rotation)
         for file in READY_MADE:
             yield from check_stage_rule(root, url, file)
 
