@@ -1,4 +1,4 @@
-"""The unit of docs/command.md, with applications that notify systemd."""
+"""The unit of docs/command/systemd.md, with applications that notify systemd."""
 
 import re
 import time
@@ -49,7 +49,7 @@ class Application:
 
     def install(self, script: str, unit: str | None = None, more: str = "") -> None:
         self.script = script
-        unit = unit or block("docs/command.md", "[Service]")
+        unit = unit or block("docs/command/systemd.md", "ExecStart=")
         # The default interval is 30 s.
         self.host.write("/etc/systemd/system/app.service", unit.replace("--watch", "--watch --interval 1s"))
         self.host.write("/etc/systemd/system/app.service.d/own.conf", OWN_SETTINGS.format(more))
@@ -125,7 +125,8 @@ def test_watchdog_is_served_across_a_restart(app: Application) -> None:
 
 @pytest.mark.parametrize("more", ["", "PrivateTmp=yes"], ids=["shared", "private"])
 def test_files_and_socket_survive_the_cleaning_of_tmp(app: Application, more: str) -> None:
-    unit = block("docs/command.md", "[Service]").replace("--watch", "--watch --file KEY=openbao+kv2://secret/app/login#password")
+    unit = block("docs/command/systemd.md", "ExecStart=")
+    unit = unit.replace("--watch", "--watch --file KEY=openbao+kv2://secret/app/login#password")
     app.install(f'touch /tmp/unlocked; cp "$KEY" /run/seen; {HAPROXY}', unit, more)
     app.host.write("/etc/tmpfiles.d/tmp.conf", STOCK_CLEANING)
     app.host.run("systemctl start app")
