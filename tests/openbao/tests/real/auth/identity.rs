@@ -109,7 +109,7 @@ async fn function_and_file(server: AnyServer) {
 async fn github_role(server: AnyServer) {
     let (admin, signer) = (admin(server.url()).await, Signer::new());
     set_up_jwt(&admin, &signer).await;
-    let guide = include_str!("../../../../../docs/guide/login.md");
+    let guide = include_str!("../../../../../docs/logins.md");
     let role = guide.split_once("role/my-app - <<'END'").unwrap().1.split_once("END").unwrap().0;
     put(&admin, "auth/jwt/role/my-app", serde_json::from_str(role).unwrap()).await;
     for (repository, branch, is_accepted) in [("123456", "main", true), ("7", "main", false), ("123456", "x", false)] {
