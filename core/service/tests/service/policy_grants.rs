@@ -237,7 +237,7 @@ fn proofs_are_always_single_use_and_tokens_only_if_configured() {
     }
 }
 
-/// Pins the limit that `docs/access.md` describes.
+/// Pins the limit that `docs/limits/access.md` describes.
 #[test]
 fn restarted_memory_store_rejects_only_proofs_dated_before_its_start() {
     let restarted = MemoryStore::new();
