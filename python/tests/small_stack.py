@@ -1,4 +1,4 @@
-"""Checks the README's minimum stack in a source install, which is only lightly optimised. The suite `install` runs it.
+"""Checks the documented minimum stack in a source install, which is only lightly optimised. The suite `install` runs it.
 
 pytest doesn't, because its debug build needs a larger stack. An overflow kills the process.
 """

@@ -1,4 +1,4 @@
-"""Each program in README.md runs as it stands there, and prints what its comments say."""
+"""Each program in README.md and in docs/python.md runs as it stands there, and prints what its comments say."""
 
 import os
 import re
@@ -12,14 +12,22 @@ from prerequisites import require_packages
 from baokit import Client
 from baokit.testing import DevServer
 
-PAGE = (Path(__file__).parents[1] / "README.md").read_text()
-PROGRAMS = re.findall(r"^```python\n(.*?)^```", PAGE, re.MULTILINE | re.DOTALL)
-assert PROGRAMS, "pytest would skip a test without parameters"
+ROOT = Path(__file__).parents[2]
+
+
+def programs_in(page: str) -> list[str]:
+    programs = re.findall(r"^```python\n(.*?)^```", (ROOT / page).read_text(), re.MULTILINE | re.DOTALL)
+    assert programs, f"{page} has no program to test"
+    return programs
+
+
+# test_types.py checks these with mypy too.
+PROGRAMS = [*programs_in("python/README.md"), *programs_in("docs/python.md")]
 
 
 @pytest.mark.parametrize("program", PROGRAMS, ids=range(len(PROGRAMS)))
 def test_a_program(program: str, baokit_server: DevServer, tmp_path: Path) -> None:
-    require_packages(*(name for name in ("cryptography", "opentelemetry", "pydantic_settings") if name in program))
+    require_packages(*(name for name in ("cryptography", "opentelemetry", "pydantic") if name in program))
     with Client.from_env(baokit_server.env) as client:
         client.write("openbao+kv2://secret/app/api", {"token": "first-value"})
     is_test = "def test_" in program
