@@ -12,6 +12,7 @@ const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 const FILES = {
   ".": "wasm/tests",
   edge: "examples/edge",
+  "javascript.md": "docs/javascript.md",
   "references.json": "tests/vectors/references.json",
   "uri_join.json": "tests/vectors/uri_join.json",
   "resolvers.json": "tests/vectors/resolvers.json",
