@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Writes the repository's URL into the manifest of every published package, and points its README at the registry.
+"""Writes the repository's URL into the manifest of every published package, and points its README at the registry and the manual.
 
 Run it in a fresh checkout, and don't commit the result.
 """
@@ -13,7 +13,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[1]
 POMS = ("bindings/uniffi/kotlin/pom.xml", "bindings/uniffi/android/pom.xml", "bindings/spring-boot/pom.xml")
 CRATES = json.loads((ROOT / "release" / "crates.json").read_text())
-READMES = [f"{folder}/README.md" for folder in (*CRATES.values(), "python", "wasm")]
+READMES = [f"{folder}/README.md" for folder in (*CRATES.values(), "python", "wasm", "bindings/uniffi", "bindings/uniffi/swift")]
 # What a README says in the repository, and what it says in the published package.
 INSTALLATION = {
     "baokit isn't on crates.io yet, so depend on a clone:": "Add this to `Cargo.toml`:",
@@ -23,6 +23,8 @@ INSTALLATION = {
     "baokit isn't on PyPI yet.": "Run `pip install baokit`.",
     "baokit isn't on npm yet.": "Run `npm install baokit`.",
 }
+# A page of the manual, as a README names it in the repository. One that is already a link follows a bracket.
+MANUAL_PAGE = re.compile(r"(?<!\[)`(docs/[\w/-]+\.md)`")
 # These characters need no escaping in TOML, JSON or XML.
 URL = re.compile(r"https://[\w.:-]+/[\w.-]+/[\w.-]+", re.ASCII)
 
@@ -54,17 +56,25 @@ def main() -> None:
 """
     for pom in POMS:
         insert(pom, "  </licenses>\n", elements)
-    for readme in READMES:
-        use_registry(readme)
-
-
-def use_registry(name: str) -> None:
-    """Makes a README install this version from its registry, instead of from a clone."""
     [version] = re.findall(r'^version = "(.+)"$', (ROOT / "Cargo.toml").read_text(encoding="utf-8"), re.MULTILINE)
+    for readme in READMES:
+        use_registry(readme, version)
+        link_manual(readme, url, version)
+
+
+def use_registry(name: str, version: str) -> None:
+    """Makes a README install this version from its registry, instead of from a clone."""
     text = (ROOT / name).read_text(encoding="utf-8")
     for unpublished, published in INSTALLATION.items():
         text = text.replace(unpublished, published)
     text = re.sub(r'path = "\.\./baokit/[^"]+"', f'version = "{version}"', text)
+    (ROOT / name).write_text(text, encoding="utf-8")
+
+
+def link_manual(name: str, url: str, version: str) -> None:
+    """Links a README's paths of manual pages to the release's tag, so that they keep describing this version."""
+    text = (ROOT / name).read_text(encoding="utf-8")
+    text = MANUAL_PAGE.sub(rf"[`\1`]({url}/blob/v{version}/\1)", text)
     (ROOT / name).write_text(text, encoding="utf-8")
 
 
