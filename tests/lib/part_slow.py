@@ -54,8 +54,9 @@ SMALL_VALUES = {f"small-{number}": f"value-{number}" for number in range(30)}
 ATTEMPTS = 4
 # A call that takes this many seconds longer than its trips has met a busy machine, which can split a trip in every attempt.
 BUSY_DELAY = 0.15
-# Seconds between two calls, in which handshakes and liveness queries finish, and the token's lookup becomes due.
-PAUSE = 1
+# Seconds between two calls, in which handshakes and liveness queries finish. It is as long as core's `SHORT_LOOKUP_DELAY`,
+# so that the second call looks up the token, however quick the first one was.
+PAUSE = 2
 
 
 class Case(NamedTuple):
