@@ -82,9 +82,27 @@ export class NodeTransport {
     else start();
     return () => {
       isCancelled = true;
-      outgoing?.destroy();
+      if (outgoing?.reusedSocket && isLivenessQuery(request)) abandon(outgoing);
+      else outgoing?.destroy();
     };
   }
+}
+
+/** @param {Request} request */
+const isLivenessQuery = ({ headers }) => headers.some(([name, value]) => name === "x-requested-with" && value === "baokit-liveness");
+
+/** How long a cancelled liveness query may take to finish, in milliseconds. */
+const ABANDON_TIME = 1000;
+
+/**
+ * Lets a liveness query finish in the background, so that its connection returns to the pool. At a distant server, the next
+ * call would otherwise open another, which is slow enough to cause the next query.
+ * @param {any} outgoing
+ */
+function abandon(outgoing) {
+  const timer = timers.setTimeout(() => outgoing.destroy(), ABANDON_TIME).unref();
+  outgoing.once("close", () => timers.clearTimeout(timer));
+  outgoing.socket?.unref();
 }
 
 /** @param {any} error @param {any} socket */
