@@ -220,7 +220,7 @@ fn rotation_or_stage_stops_the_plan() {
     let mut rotation = real.command(&["rotate", "secret/app/db#password", "--apply", step, "--test", "true"]).start();
     wait_until("the step runs", || real.fixture.home().join("started").exists());
     assert_refused("ROTATION_IN_PROGRESS");
-    run(&real, "destroy --all secret/app/db -y").failure(1, "holds its lease");
+    run(&real, "destroy --all secret/app/db -y").failure(1, "holds its lock");
     real.fixture.file("stop", "");
     rotation.wait().success();
 
@@ -278,7 +278,7 @@ fn documented_policy_allows_a_move_and_a_denial_deletes_nothing() {
     let real = Real::new();
     real.put("old/db", value());
     real.post("secret/metadata/old/db", json!({"custom_metadata": {"owner": "payments"}}));
-    let guide = include_str!("../../../../docs/command.md");
+    let guide = include_str!("../../../../docs/command/secrets.md");
     let policy = guide.split_once("```hcl\n").unwrap().1.split_once("```").unwrap().0;
     let move_with = |policy: &str| {
         real.post("sys/policies/acl/mover", json!({"policy": policy}));
