@@ -100,7 +100,7 @@ impl Secret {
         &self.custom_metadata
     }
 
-    /// The whole map, or one value if the URI had a fragment.
+    /// The whole map, or one value if the URI named a key.
     #[must_use]
     pub fn expose(&self) -> &Value {
         self.value.expose()
@@ -131,7 +131,7 @@ impl Secret {
         self.value.expose_field(name)
     }
 
-    /// Deserializes into your own type: the whole secret, or one value if the URI had a fragment. See
+    /// Deserializes into your own type: the whole secret, or one value if the URI named a key. See
     /// [`SecretValue::deserialize`].
     ///
     /// # Errors

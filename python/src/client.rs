@@ -144,7 +144,7 @@ macro_rules! client {
                 Blocking::of(py, self.0.stats())
             }
 
-            /// Reads a secret, or one key of it if the URI has a fragment such as #token. With min_version, the result
+            /// Reads a secret, or one key of it if the URI names one, such as #token. With min_version, the result
             /// is at least that version. Use it to read what another process just wrote. With strong, the leader
             /// proves that the result is current, which takes a second request and a Raft write.
             #[pyo3(signature = (uri, *, min_version = None, strong = None, timeout = None))]
@@ -175,7 +175,7 @@ macro_rules! client {
                 self.run(py, timeout, |client| async move { client.read_many(&uris.0).await })
             }
 
-            /// Writes a new version. With a fragment, value replaces that key; without one, it is the whole secret, a
+            /// Writes a new version. With a #key, value replaces that key; without one, it is the whole secret, a
             /// dict. With cas, fails with CAS_CONFLICT unless that is the newest version (0: never written).
             #[pyo3(signature = (uri, value, *, cas = None, timeout = None))]
             fn write(
@@ -283,7 +283,7 @@ macro_rules! client {
             }
 
             /// Merges changes into the latest version (RFC 7396): None removes a key, and nested dicts are merged. With
-            /// a fragment, only that key changes. With cas, fails with CAS_CONFLICT unless that is the newest version.
+            /// a #key, only that key changes. With cas, fails with CAS_CONFLICT unless that is the newest version.
             #[pyo3(signature = (uri, changes, *, cas = None, timeout = None))]
             fn patch(
                 &self,

@@ -115,7 +115,7 @@ impl FromPyObject<'_, '_> for NoKey {
     }
 }
 
-/// A secret: the whole dict, or one value if the URI had a fragment.
+/// A secret: the whole dict, or one value if the URI named a key.
 #[pyclass(module = "baokit", frozen, get_all, mapping, extends = SecretValue)]
 pub struct Secret {
     /// The version number, starting at 1.

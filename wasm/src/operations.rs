@@ -20,7 +20,7 @@ use crate::steps::{ForeignSteps, Steps};
 
 #[wasm_bindgen]
 impl Client {
-    /// Reads a secret, or one of its keys if the URI has a fragment such as `#token`. `minVersion` requires at least
+    /// Reads a secret, or one of its keys if the URI names one, such as `#token`. `minVersion` requires at least
     /// that version, for example one that another process has written. With `strong`, the leader proves that the
     /// result is current, which takes a second request and a Raft write.
     #[wasm_bindgen(unchecked_return_type = "Promise<Secret>")]
@@ -38,7 +38,7 @@ impl Client {
         self.run(options, |core| async move { js_result(core.read_many(&uris).await) })
     }
 
-    /// Writes a new version. If the URI has a fragment, `value` replaces that key. Otherwise, `value` must be an object
+    /// Writes a new version. If the URI names a key, `value` replaces that key. Otherwise, `value` must be an object
     /// and replaces the whole secret. With `cas`, fails with `CAS_CONFLICT` unless that is the newest version (0: never
     /// written).
     #[wasm_bindgen(unchecked_return_type = "Promise<Change>")]

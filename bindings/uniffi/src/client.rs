@@ -75,7 +75,7 @@ impl Client {
         Self { cancellation: Some(cancellation), ..self.clone() }
     }
 
-    /// Reads a secret, or one key of it if the URI has a fragment such as `#token`. Use `min_version` to read what
+    /// Reads a secret, or one key of it if the URI names one, such as `#token`. Use `min_version` to read what
     /// another process just wrote: the call fails with `STALE_READ` if the latest version is older. With `strong`, the
     /// leader proves that the result is current.
     #[uniffi::method(default(min_version = None, timeout = None, strong = false))]
@@ -96,7 +96,7 @@ impl Client {
         self.run(self.core(timeout).read_many(&uris)).await.map(items)
     }
 
-    /// Writes a new version. If the URI has a fragment, `value` replaces that key. Otherwise `value` is the whole
+    /// Writes a new version. If the URI names a key, `value` replaces that key. Otherwise `value` is the whole
     /// secret and must be an object. If `cas` is given, it must be the secret's latest version (0 for a new secret).
     #[uniffi::method(default(cas = None, timeout = None))]
     pub async fn write(&self, uri: String, value: Value, cas: Option<u64>, timeout: Option<Seconds>) -> Result<Change> {
@@ -123,7 +123,7 @@ impl Client {
         Ok(change.into_ffi())
     }
 
-    /// Merges `changes` into the latest version: null removes a key, and other keys are kept. With a fragment, only
+    /// Merges `changes` into the latest version: null removes a key, and other keys are kept. With a #key, only
     /// that key changes. If `cas` is given, it must be the secret's latest version.
     #[uniffi::method(default(cas = None, timeout = None))]
     pub async fn patch(

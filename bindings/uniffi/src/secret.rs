@@ -9,7 +9,7 @@ use baokit_core::http::Response;
 use crate::error::Result;
 use crate::value::Value;
 
-/// A secret: the whole object, or one value if the URI had a fragment. Wiped when the last reference is dropped.
+/// A secret: the whole object, or one value if the URI named a key. Wiped when the last reference is dropped.
 #[derive(Debug, uniffi::Object)]
 pub struct Secret(pub(crate) baokit_core::Secret);
 

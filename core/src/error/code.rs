@@ -105,7 +105,7 @@ macro_rules! codes {
 
 codes! {
     /// The string isn't a secret URI: the provider, `://`, the mount or the path is missing.
-    InvalidUri = "INVALID_URI", Caller, 400, final, "write it as openbao+kv2://mount/path#fragment?version=N";
+    InvalidUri = "INVALID_URI", Caller, 400, final, "write it as openbao+kv2://mount/path#key?version=N";
     /// The URI or path is longer than [`crate::uri::MAX_LENGTH`] bytes.
     UriTooLong = "URI_TOO_LONG", Caller, 400, final, "shorten the path";
     /// A path segment is empty, `.` or `..`, or contains an escaped slash or dot, a backslash, whitespace, a control
@@ -126,10 +126,10 @@ codes! {
     TrailingSlash = "PROVIDER_TRAILING_SLASH_MISMATCH", Caller, 400, final, "a trailing slash means a folder: list it and append a secret's name, or remove the slash if it is a secret";
     /// The version is missing or isn't a positive integer.
     InvalidVersion = "INVALID_VERSION", Caller, 400, final, "use a version number from 1";
-    /// The fragment is empty or malformed.
+    /// The key after `#` is empty or malformed.
     InvalidFragment = "INVALID_FRAGMENT", Caller, 400, final, "name one key of the secret after the #, or remove the #";
     /// The URI names one key, but the operation works on the whole secret.
-    FragmentNotAllowed = "FRAGMENT_NOT_ALLOWED", Caller, 400, final, "remove the fragment: this operation applies to the whole secret";
+    FragmentNotAllowed = "FRAGMENT_NOT_ALLOWED", Caller, 400, final, "remove the #key: this operation applies to the whole secret";
     /// The URI names a version, but the operation creates a new one or needs the latest.
     VersionNotAllowed = "VERSION_NOT_ALLOWED", Caller, 400, final, "remove ?version=: it only applies to reading or deleting one version";
     /// The `file:` or `db:credentials:` pointer is malformed.

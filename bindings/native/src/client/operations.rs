@@ -11,7 +11,7 @@ use crate::boxed;
 use crate::pages::Pages;
 
 impl Client {
-    /// Reads a secret, or one key if the URI has a fragment. Returns the newest version unless `?version=` pins one. If
+    /// Reads a secret, or one key if the URI names one. Returns the newest version unless `?version=` pins one. If
     /// it doesn't exist, [`Error::is_not_found`](crate::Error::is_not_found) returns `true`.
     ///
     /// ```
@@ -36,7 +36,7 @@ impl Client {
         boxed::read_with(self.core(), uri.as_ref(), ReadOptions::new()).await
     }
 
-    /// Writes a new version of a secret: the whole secret, or one key if the URI has a fragment.
+    /// Writes a new version of a secret: the whole secret, or one key if the URI names one.
     ///
     /// The value can be a string, a map or JSON. Convert a struct with [`SecretValue::from_serialize`]. A string
     /// that contains `[redacted]` or is `**********`, at any depth, fails with

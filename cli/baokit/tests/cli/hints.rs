@@ -173,7 +173,7 @@ fn deleting_a_key_names_a_command_that_removes_only_that_key() {
     for (key, fragment) in [("PORT", "PORT"), ("it's \"$x\" \\n", "it's%20%22$x%22%20%5Cn")] {
         fixture.put("app", json!({key: 1, "HOST": "db"}));
         let message = fixture.run(&["delete", &format!("secret/app#{fragment}")]).failure(2, "baokit patch");
-        assert!(message.contains("FRAGMENT_NOT_ALLOWED") && !message.contains("remove the fragment"), "{message}");
+        assert!(message.contains("FRAGMENT_NOT_ALLOWED") && !message.contains("this operation applies"), "{message}");
         let advice = message.lines().last().unwrap();
         fixture.program("sh").args(["-c", advice]).env("PATH", &path).finish().success();
         assert_eq!(fixture.get("app"), json!({"HOST": "db"}));

@@ -3,7 +3,7 @@
 import BaokitGenerated
 
 extension Client {
-    /// Reads a secret, or one key of it if the URI has a fragment such as `#token`. Fails with `STALE_READ` if the
+    /// Reads a secret, or one key of it if the URI names one, such as `#token`. Fails with `STALE_READ` if the
     /// latest version is older than `minVersion`. With `strong`, the leader proves that the result is current, which
     /// takes a second request and a Raft write.
     public func read(
@@ -17,7 +17,7 @@ extension Client {
         try await run { try await $0.readMany(uris: uris, timeout: timeout) }.map(\.result)
     }
 
-    /// Writes a new version. If the URI has a fragment, `value` replaces that key. Otherwise `value` is the whole
+    /// Writes a new version. If the URI names a key, `value` replaces that key. Otherwise `value` is the whole
     /// secret and must be an object. With `cas`, it fails with `CAS_CONFLICT` unless that is the secret's latest
     /// version. 0 means never written.
     @discardableResult

@@ -31,7 +31,7 @@ public class BlockingClient private constructor(@get:JvmSynthetic internal val c
     public fun unchecked(): UncheckedClient = UncheckedClient(this)
 
     /**
-     * Reads a secret, or one key of it if the URI has a fragment. To read one version, put it in the URI, as in
+     * Reads a secret, or one key of it if the URI names one. To read one version, put it in the URI, as in
      * `openbao+kv2://secret/app?version=1`.
      */
     @Throws(BaokitException::class, InterruptedException::class)
@@ -63,7 +63,7 @@ public class BlockingClient private constructor(@get:JvmSynthetic internal val c
     @Throws(BaokitException::class, InterruptedException::class)
     public fun readReference(reference: String): Secret? = blocking { client.readReference(reference, timeout) }
 
-    /** Writes a new version. With a fragment, [value] replaces that key; without one, it is the whole secret, a map. */
+    /** Writes a new version. With a #key, [value] replaces that key; without one, it is the whole secret, a map. */
     @Throws(BaokitException::class, InterruptedException::class)
     public fun write(uri: String, value: Any?): Results.Change =
         blocking { Results.Change(client.write(uri, value, timeout = timeout)) }
