@@ -90,6 +90,7 @@ jobs:
         with:
           python-version: "3.15"
       - uses: ./.github/actions/rust
+      - run: release/stamp.py "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
       - if: vars.SKIP_XCFRAMEWORK != 'true'
         run: tests/run xcframework
       - if: vars.SKIP_XCFRAMEWORK != 'true'
