@@ -7,7 +7,7 @@ import re
 import shlex
 import sys
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -28,6 +28,7 @@ OWN_TESTS = {
     "docs/guide/rotate.md": "tests/rotation/test_guide.py",
     "docs/guide/secrets-api.md": "cli/secrets-api/tests/readme.rs",
     "docs/guide/spring-boot.md": "tests/lib/part_spring.py",
+    "docs/guide/teams.md": "tests/docs/guide_teams.py",
     **{f"docs/install/{name}.md": "tests/lib/part_install.py" for name in ("javascript", "kotlin", "python")},
     "docs/kubernetes.md": "tests/deployment/kubernetes/page.py",
     "docs/production.md": "tests/lib/part_production.py",
@@ -44,6 +45,9 @@ TWO_VARIABLES = [
     "sh",
 ]
 FIRST_EXAMPLES = "docs/guide/first-secret.md"
+DEV_SERVER = re.compile(r"baokit-devserver -- |baokit dev-server ")
+# The blocks of a page in this folder build on each other, so they run in one shell on the dev server.
+COMMAND_PAGES = "docs/command/"
 # Warnings of a likely mistake: the command's own, which have no code, and the clients' about values and references.
 MISTAKE = re.compile(
     r"^.*(?:baokit: warning: (?![A-Z_]+: )|ROTATED_TO_\w+: |if it means a secret).*$", re.MULTILINE
@@ -62,11 +66,22 @@ def follow(part: Part, env: dict[str, str] | None = None, npm: Path | None = Non
                 if Path(page).name not in test.read_text():
                     raise CannotRun(f"{test} doesn't read {page}: update OWN_TESTS in tests/lib/commands.py")
                 continue
+            if page.startswith(COMMAND_PAGES):
+                if part.name == "guide":
+                    _follow_on_dev_server(part, page, env)
+                continue
             for number, block in enumerate(pages.shell_blocks(ROOT / page), 1):
                 if part.name == next((suite for text, suite in SUITE_FOR.items() if text in block), "guide"):
-                    prefix = f"{shlex.join(TWO_VARIABLES)} " if page == FIRST_EXAMPLES else ""
-                    script = block.replace("baokit-devserver -- ", f"baokit-devserver -- {prefix}")
+                    script = DEV_SERVER.sub(rf"\g<0>{shlex.join(TWO_VARIABLES)} ", block) if page == FIRST_EXAMPLES else block
                     check(part, f"{page}, shell block {number}", script, folder, env, pages.printed(block))
+
+
+def _follow_on_dev_server(part: Part, page: str, env: dict[str, str] | None) -> None:
+    """Runs a page's blocks in order, in a folder of its own, because they create files."""
+    if script := "".join(pages.shell_blocks(ROOT / page)):
+        with clone() as folder:
+            (folder / "bin" / "baokit").symlink_to(built.program("baokit"))
+            check(part, page, script, folder, env, pages.printed(script), prefix=[folder / "bin" / "baokit", "dev-server"])
 
 
 @contextmanager
@@ -84,8 +99,11 @@ def clone(npm: Path | None = None) -> Iterator[Path]:
         yield folder
 
 
-def check(part: Part, title: str, script: str, folder: Path, env: dict[str, str] | None, expected: list[str]) -> None:
-    """Runs a script in a `clone`. Every command must succeed, and the output must pass `check_output`."""
+def check(
+    part: Part, title: str, script: str, folder: Path, env: dict[str, str] | None, expected: list[str],
+    prefix: Sequence[str | Path] = (),
+) -> None:
+    """Runs a script in a `clone`, under the command `prefix`. Every command must succeed, and so must `check_output`."""
     # ha-cluster's nodes outlive the shell, so a failed script must still stop them.
     stop = "\n".join(re.findall(r"^.*ha-cluster -- down.*", script, re.MULTILINE))
     # `set -e` would miss a failure in `export NAME=$(…)` or `eval "$(…)"`.
@@ -96,7 +114,7 @@ def check(part: Part, title: str, script: str, folder: Path, env: dict[str, str]
         "XDG_STATE_HOME": str(folder / "target"),
         "NODE_OPTIONS": "--preserve-symlinks-main",
     }
-    command = ["bash", "-c", f"{guards}{_substitute(script)}trap - EXIT"]
+    command = [*prefix, "bash", "-c", f"{guards}{_substitute(script)}trap - EXIT"]
     part.check(title, command, timeout=600, cwd=folder, env=(env or {}) | own, expect=functools.partial(check_output, expected))
 
 

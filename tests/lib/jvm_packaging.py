@@ -32,7 +32,7 @@ def proguard(part: Part, project: Path, jars: list[Path]) -> list[str]:
             lines += [archive.read(name).decode() for name in archive.namelist() if name.startswith("META-INF/proguard/")]
     # Temurin 25 has no jmods.
     lines += [f"-outjars '{output}'", f"-libraryjars '{jvm.home('17')}/jmods'(!**.jar;!module-info.class)", "-dontnote"]
-    # As in the README: this optimisation produces invalid bytecode for Kotlin's coroutines.
+    # As in docs/kotlin.md: this optimisation produces invalid bytecode for Kotlin's coroutines.
     lines.append("-optimizations !method/specialization/*")
     rules = project / "proguard.pro"
     rules.write_text("\n".join(lines))
@@ -41,7 +41,7 @@ def proguard(part: Part, project: Path, jars: list[Path]) -> list[str]:
 
 
 def jlink(part: Part, project: Path, jars: list[Path]) -> list[str]:
-    """Links a runtime image as the README describes. Returns the command that runs the application in it."""
+    """Links a runtime image as docs/kotlin.md describes. Returns the command that runs the application in it."""
     modules = [project / "target" / "classes"]
     for jar in jars:
         is_jna = jar.name.startswith("jna-")

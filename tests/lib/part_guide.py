@@ -28,6 +28,8 @@ GUIDE = ROOT / "docs" / "guide"
 CONNECT = GUIDE / "connect.md"
 # The pages outside the guide whose Python and JavaScript blocks run like the guide's.
 REFERENCE = [f"docs/{name}.md" for name in ("failures", "proxies", "reads", "writes")]
+# The same, but not yet in the last release. Move them to `REFERENCE` when part_released.py's `COMMIT` changes.
+NEW_REFERENCE = ["docs/logins.md", "docs/rotation.md"]
 RUST = ROOT / "examples" / "quickstart" / "examples"
 JAVA = ROOT / "examples" / "java" / "src" / "main" / "java"
 # The quoted Rust examples that run on the dev server, and their Java classes.
@@ -47,14 +49,14 @@ def guide(part: Part) -> None:
     with commands.clone(npm) as folder:
         demo, printed, *_ = (code for mark, _, _, code in pages.BLOCK.findall((ROOT / "README.md").read_text()) if not mark)
         commands.check(part, "the output of the README's demo", demo, folder, env, printed.splitlines())
-        for page in example_pages():
+        for page in [*example_pages(), *(ROOT / name for name in NEW_REFERENCE)]:
             if page != CONNECT:
                 _examples(part, page, [devserver], folder, env)
         for package in ("python", "wasm"):
             # The first uses an in-memory server, and the second the reader's own.
             _examples(part, ROOT / package / "README.md", [devserver, *commands.TWO_VARIABLES], folder, env, count=2)
-        rust = built.programs("connect", *COMPILED, *KV_TASKS, *ENGINE_TASKS, kind="--example") / "examples"
-        for name in COMPILED:
+        rust = built.programs("connect", "typed_config", *COMPILED, *KV_TASKS, *ENGINE_TASKS, kind="--example") / "examples"
+        for name in ("typed_config", *COMPILED):
             _compiled(part, RUST / f"{name}.rs", [devserver, rust / name])
         _tasks(part, devserver, rust, folder, env)
         python, js = (code for _, _, language, code in pages.BLOCK.findall(CONNECT.read_text()) if language in ("python", "js"))
@@ -78,7 +80,7 @@ def java(part: Part) -> None:
 
 def example_pages(tree: Path = ROOT) -> list[Path]:
     """Returns the pages of a checkout's manual whose Python and JavaScript blocks are whole programs."""
-    return [*sorted(tree.glob("docs/guide/*.md")), *(tree / name for name in REFERENCE)]
+    return [*sorted(tree.glob("docs/guide/*.md")), *sorted(tree.glob("docs/limits/*.md")), *(tree / name for name in REFERENCE)]
 
 
 def approle_login(tree: Path = ROOT) -> list[str]:
@@ -89,7 +91,7 @@ def approle_login(tree: Path = ROOT) -> list[str]:
 
 
 def _tasks(part: Part, devserver: Path, rust: Path, folder: Path, env: dict[str, str]) -> None:
-    """Runs the task guides' Python, JavaScript and Rust in a clone, and checks the policies and AppRoles."""
+    """Runs the task guides' Python, JavaScript and Rust in a clone, and checks the policies, AppRoles and teams."""
     # Node finds the clone's npm package only if it doesn't follow the link to the checkout.
     tasks = folder / TASKS.relative_to(ROOT)
     with server_with_engines(part, folder) as root:
@@ -109,6 +111,9 @@ def _tasks(part: Part, devserver: Path, rust: Path, folder: Path, env: dict[str,
         approles: list[str | Path] = [sys.executable, ROOT / "tests" / "docs" / "guide_approles.py"]
         path = {"PATH": f"{servers.BAO.parent}{os.pathsep}{os.environ['PATH']}"}
         part.check("the manual's AppRoles", approles, timeout=120, env=root | path)
+    teams: list[str | Path] = [sys.executable, ROOT / "tests" / "docs" / "guide_teams.py"]
+    with_baokit = f"{built.program('baokit').parent}{os.pathsep}{path['PATH']}"
+    part.check("docs/guide/teams.md", teams, timeout=120, env={"PATH": with_baokit})
 
 
 @contextmanager

@@ -138,11 +138,11 @@ MORE = {
     "uniffi": Suite(part_uniffi.uniffi, "jvm", "OpenBao Maven", FFI + "examples/java examples/kotlin tests/telemetry docs", BUSY),
     "python": Suite(part_python.python, "python", "OpenBao", PYTHON + "examples/crudservice tests/telemetry docs", BUSY),
     "swift": Suite(part_swift.swift_package, "swift", "Linux OpenBao openssl", FFI + "*.swift", BUSY),
-    "wasm": Suite(part_wasm.wasm, "javascript", "OpenBao Node", JS + "tests/telemetry", BUSY),
+    "wasm": Suite(part_wasm.wasm, "javascript", "OpenBao Node", JS + "tests/telemetry docs/javascript.md", BUSY),
     # It mostly waits, but for the npm package. The idle lane takes it over when it runs out of suites.
     "guide": Suite(
-        part_guide.guide, "javascript", "OpenBao HAProxy Node jq",
-        CLUSTER + PYTHON + JS + "*.md examples tests/docs/guide_policies.py tests/docs/guide_approles.py", BUSY,
+        part_guide.guide, "javascript", "OpenBao HAProxy Node jq openssl",
+        CLUSTER + PYTHON + JS + "*.md examples tests/docs", BUSY,
     ),
     "npm-build": Suite(part_wasm.npm_build, "javascript", "Node", JS, BACKGROUND),
     "edge-build": Suite(part_edge.edge_build, "javascript", "", EDGE, BACKGROUND),
@@ -186,7 +186,7 @@ NIGHTLY = {
     ),
     "systemd": Suite(
         part_systemd.systemd, "system", "Linux x86-64 OpenBao OpenBao-2.6.1",
-        CLUSTER + CLI + "docs/command.md docs/guide/login.md docs/production.md tests/deployment/systemd",
+        CLUSTER + CLI + "docs/command/systemd.md docs/guide/login.md docs/production.md tests/deployment/systemd",
     ),
     "kubernetes": Suite(
         part_kubernetes.kubernetes, "kubernetes", "Linux x86-64 OpenBao conda bubblewrap curl jq openssl",
