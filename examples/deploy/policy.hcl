@@ -10,7 +10,7 @@ path "secret/data/app/*" { capabilities = ["create", "read", "update", "patch", 
 path "secret/metadata/app/*" { capabilities = ["create", "read", "update", "patch", "list"] }
 
 # Search by owner, and report rotations, in more than 1,000 secrets. This rule shows the names and metadata of all
-# secrets below app/, despite a `deny` or list filter on metadata/. To keep those, see docs/guide/policies.md.
+# secrets below app/, despite a `deny` or list filter on metadata/. To keep those, see docs/limits/policies.md.
 path "secret/detailed-metadata/app/*" { capabilities = ["list"] }
 
 # List the keys of a secret.

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 /// Paths at which a `GET` creates a credential. `+` matches one segment; other segments may precede or follow.
 ///
-/// Keep `docs/writes.md` in sync.
+/// Keep `docs/limits/consistency.md` in sync.
 const CREDENTIAL_PATHS: [&str; 10] = [
     "+/creds/+",
     "+/sts/+",

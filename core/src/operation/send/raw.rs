@@ -46,7 +46,7 @@ impl<H: Host> Client<H> {
     ///
     /// A request that creates a credential or a certificate, such as `GET database/creds/app` or `POST pki/issue/web`,
     /// is sent once and may take until the deadline. If its response is lost, the error is
-    /// [`Indeterminate`](crate::Code::Indeterminate). The repository's `docs/writes.md` lists these paths.
+    /// [`Indeterminate`](crate::Code::Indeterminate). The repository's `docs/limits/consistency.md` lists these paths.
     ///
     /// Requests about one node, such as `sys/health`, `sys/init`, `sys/unseal`, `sys/seal` and `sys/storage/raft/join`,
     /// go to the first configured node and don't fail over. Snapshots and restores go to the leader.

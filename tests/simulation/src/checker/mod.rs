@@ -177,7 +177,7 @@ impl<'a> Case<'a> {
 
     /// Returns `true` if the entry at `pos` is a write that was sent before its key was purged, or a snapshot was
     /// restored. Both reuse version numbers. That is a known limit of OpenBao's `cas`, which compares only the number,
-    /// and docs/writes.md describes it.
+    /// and docs/limits/consistency.md describes it.
     pub(crate) fn is_write_from_before_purge(&self, pos: usize) -> bool {
         let sent = self.log.get(pos).and_then(|entry| self.history.sent.get(entry.by?.0));
         let Some(((key, ..), sent)) = self.wrote(pos).zip(sent) else { return false };

@@ -90,7 +90,7 @@ impl<'a> TransferCheck<'_, 'a> {
     }
 
     /// Returns `true` if a strong read accepted a 404 from a load balancer: a deposed leader's, or a plain one without
-    /// indexes. No request can prove there that a secret is missing, which docs/reads.md lists as an exception.
+    /// indexes. No request can prove there that a secret is missing, which docs/limits/consistency.md lists as an exception.
     fn settled_for_not_found(&self, code: &str) -> bool {
         let reads: Vec<_> = self.it.requests().filter(|sent| sent.reads_secret()).collect();
         let Some(last) = reads.last().filter(|sent| sent.node.is_none()) else { return false };
