@@ -249,11 +249,11 @@ class AsyncClient:
     async def patch(self, /, uri: str, changes: Value, *, cas: int | None = None, timeout: float | timedelta | None = None) -> Change:
         """
         Merges changes into the latest version (RFC 7396): None removes a key, and nested dicts are merged. With
-        a fragment, only that key changes. With cas, fails with CAS_CONFLICT unless that is the newest version.
+        a #key, only that key changes. With cas, fails with CAS_CONFLICT unless that is the newest version.
         """
     async def read(self, /, uri: str, *, min_version: int | None = None, strong: bool | None = None, timeout: float | timedelta | None = None) -> Secret:
         """
-        Reads a secret, or one key of it if the URI has a fragment such as #token. With min_version, the result
+        Reads a secret, or one key of it if the URI names one, such as #token. With min_version, the result
         is at least that version. Use it to read what another process just wrote. With strong, the leader
         proves that the result is current, which takes a second request and a Raft write.
         """
@@ -376,7 +376,7 @@ class AsyncClient:
         """
     async def write(self, /, uri: str, value: Value, *, cas: int | None = None, timeout: float | timedelta | None = None) -> Change:
         """
-        Writes a new version. With a fragment, value replaces that key; without one, it is the whole secret, a
+        Writes a new version. With a #key, value replaces that key; without one, it is the whole secret, a
         dict. With cas, fails with CAS_CONFLICT unless that is the newest version (0: never written).
         """
 
@@ -902,11 +902,11 @@ class Client:
     def patch(self, /, uri: str, changes: Value, *, cas: int | None = None, timeout: float | timedelta | None = None) -> Change:
         """
         Merges changes into the latest version (RFC 7396): None removes a key, and nested dicts are merged. With
-        a fragment, only that key changes. With cas, fails with CAS_CONFLICT unless that is the newest version.
+        a #key, only that key changes. With cas, fails with CAS_CONFLICT unless that is the newest version.
         """
     def read(self, /, uri: str, *, min_version: int | None = None, strong: bool | None = None, timeout: float | timedelta | None = None) -> Secret:
         """
-        Reads a secret, or one key of it if the URI has a fragment such as #token. With min_version, the result
+        Reads a secret, or one key of it if the URI names one, such as #token. With min_version, the result
         is at least that version. Use it to read what another process just wrote. With strong, the leader
         proves that the result is current, which takes a second request and a Raft write.
         """
@@ -1029,7 +1029,7 @@ class Client:
         """
     def write(self, /, uri: str, value: Value, *, cas: int | None = None, timeout: float | timedelta | None = None) -> Change:
         """
-        Writes a new version. With a fragment, value replaces that key; without one, it is the whole secret, a
+        Writes a new version. With a #key, value replaces that key; without one, it is the whole secret, a
         dict. With cas, fails with CAS_CONFLICT unless that is the newest version (0: never written).
         """
 
@@ -1293,7 +1293,7 @@ class Rotation:
 @final
 class Secret(SecretValue):
     """
-    A secret: the whole dict, or one value if the URI had a fragment.
+    A secret: the whole dict, or one value if the URI named a key.
     """
     @property
     def created_time(self, /) -> str:
