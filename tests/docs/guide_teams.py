@@ -216,7 +216,7 @@ class Walkthrough:
         self.shell.run(self.next_block("reads()"))
         readers = self.next_block("@tsv")
         rows = [line.split("\t")[1:] for line in self.step(readers).splitlines()]
-        assert ["1", TEAM, f"default,{TEAM}", "127.0.0.1"] in rows, rows
+        assert ["1", TEAM, f"default,{TEAM}", "127.0.0.1", ""] in rows, rows
         assert not any(OTHER_TEAM in row for row in rows), "a denied request counts as a read"
         self.shell.fails(readers.replace("/session", "/mistyped"), "no reads")
 
