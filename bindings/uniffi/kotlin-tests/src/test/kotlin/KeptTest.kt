@@ -73,12 +73,19 @@ object ClosingApplication {
     }
 }
 
+/** Prepares a JVM whose output a test compares. It doesn't inherit `JAVA_TOOL_OPTIONS`, which it would announce there. */
+fun jvmProcess(command: List<String>): ProcessBuilder {
+    val builder = ProcessBuilder(command).redirectErrorStream(true)
+    builder.environment().remove("JAVA_TOOL_OPTIONS")
+    return builder
+}
+
 /** Runs an application in a new JVM, and returns its output. */
 fun outputOf(application: String, url: String): String {
     val java = File(System.getProperty("java.home"), "bin/java").path
     val options = listOf("-XX:TieredStopAtLevel=1", "--enable-native-access=ALL-UNNAMED")
     val command = listOf(java) + options + listOf("-cp", System.getProperty("java.class.path"), application, url)
-    val process = ProcessBuilder(command).redirectErrorStream(true).start()
+    val process = jvmProcess(command).start()
     return Child(process).use {
         assertTrue(process.waitFor(90, TimeUnit.SECONDS)) { "the process is still running" }
         process.inputReader().readText().trim()

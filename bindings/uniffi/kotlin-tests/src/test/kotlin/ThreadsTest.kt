@@ -30,7 +30,7 @@ class ThreadsTest {
         runBlocking { root(url).close() }
         val java = File(System.getProperty("java.home"), "bin/java").path
         val options = listOf("--enable-native-access=ALL-UNNAMED", "-cp", System.getProperty("java.class.path"))
-        val program = ProcessBuilder(listOf(java) + options + "MainKt").redirectErrorStream(true)
+        val program = jvmProcess(listOf(java) + options + "MainKt")
         program.environment() += mapOf("OPENBAO_URL" to url, "OPENBAO_TOKEN" to "root", "TENANT_ALLOWED_MOUNTS" to "secret")
         val output = File.createTempFile("baokit", ".log")
         val process = program.redirectOutput(output).start()
