@@ -1,6 +1,6 @@
 //! Loads a secret into a struct, and replaces the struct after each change.
 
-use baokit::{Client, Redacted};
+use baokit::{Client, Kept, Redacted};
 use serde::Deserialize;
 use serde_json::json;
 use tokio::sync::watch;
@@ -11,6 +11,12 @@ const URI: &str = "openbao+kv2://secret/app/config";
 struct Config {
     workers: u16,
     api_token: Redacted,
+}
+
+/// Returns the newest valid configuration. Fails once the secret is deleted, or the token has lost access to it.
+fn current<'a>(kept: &Kept, config: &'a watch::Receiver<Config>) -> baokit::Result<watch::Ref<'a, Config>> {
+    kept.current()?;
+    Ok(config.borrow())
 }
 
 #[tokio::main]
@@ -36,15 +42,21 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         }
     });
 
-    println!("{} workers", config.borrow().workers); // prints 2 workers
+    println!("{} workers", current(&kept, &config)?.workers); // prints 2 workers
 
     // Stands in for another process. `refresh` reads its change now, instead of at the next poll.
     client.patch(URI, json!({"workers": 8, "api_token": "two"})).await?;
     kept.refresh().await?;
 
     config.changed().await?;
-    println!("{} workers", config.borrow().workers); // prints 8 workers
-    println!("{}", config.borrow().api_token.expose_str()?); // prints two
+    println!("{} workers", current(&kept, &config)?.workers); // prints 8 workers
+    println!("{}", current(&kept, &config)?.api_token.expose_str()?); // prints two
+
+    client.delete(URI).await?;
+    let _ = kept.refresh().await;
+    if let Err(error) = current(&kept, &config) {
+        println!("{}", error.code()); // prints SECRET_DELETED
+    }
 
     kept.close().await;
     Ok(())
