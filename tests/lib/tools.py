@@ -206,7 +206,8 @@ def _install_package(program, package, is_there):
         prefix = prefix and ["sudo", "-n"]
     elif not (sys.stdin.isatty() and _agreed(f"{program} is missing. Install the package {package} with sudo apt-get?")):
         raise CannotRun(by_hand)
-    for words in (["update"], ["install", "-y", "--no-install-recommends", "-o", "Acquire::Retries=3", package]):
+    options = ["-o", "Acquire::Retries=3", "-o", "DPkg::Lock::Timeout=300"]
+    for words in (["update"], ["install", "-y", "--no-install-recommends", *options, package]):
         # Not through run(): sudo asks for its password on the terminal, which run() takes away.
         command = [*prefix, "apt-get", *words]
         print("$ " + " ".join(command), flush=True)
