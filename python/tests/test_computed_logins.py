@@ -328,6 +328,45 @@ def test_half_a_key_pair_in_env_fails_only_an_aws_login(aws: AwsServer, name: st
     Client.from_env({"OPENBAO_URL": env["OPENBAO_URL"], "OPENBAO_TOKEN": "token"} | ACME_KEYS | {name: ""}).close()
 
 
+@pytest.mark.parametrize(
+    "name",
+    [
+        "AWS_PROFILE",
+        "AWS_DEFAULT_PROFILE",
+        "AWS_ROLE_ARN",
+        "AWS_WEB_IDENTITY_TOKEN_FILE",
+        "AWS_CONFIG_FILE",
+        "AWS_SHARED_CREDENTIALS_FILE",
+        "AWS_CONTAINER_CREDENTIALS_FULL_URI",
+        "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
+    ],
+)
+@pytest.mark.parametrize("keys", [{}, PROCESS_KEYS], ids=["no keys", "copied keys"])
+def test_env_that_names_another_aws_identity_never_logs_in_as_the_process(
+    aws: AwsServer, monkeypatch: pytest.MonkeyPatch, keys: dict[str, str], name: str
+) -> None:
+    for variable, value in aws.env.items():
+        monkeypatch.setenv(variable, value)
+    assert asyncio.run(VaultService().get_credentials(URI)) == "value"
+    env = aws.env | keys | {name: "acme"}
+    for call in (Client.from_env, SecretsApi.from_env, lambda env: asyncio.run(VaultService(env=env).get_credentials(URI))):
+        with pytest.raises(BaokitError, match=f"INVALID_SETTING: {name}: "):
+            call(env)
+    assert [signer for signer, _ in aws.signers()] == ["PROCESS"]
+
+
+def test_aws_role_in_env_is_accepted_if_it_changes_nothing(aws: AwsServer, monkeypatch: pytest.MonkeyPatch) -> None:
+    role = {"AWS_ROLE_ARN": "arn:aws:iam::123456789012:role/app"}
+    Client.from_env({"OPENBAO_URL": aws.env["OPENBAO_URL"], "OPENBAO_TOKEN": "token"} | role).close()
+    with Client.from_env(aws.env | ACME_KEYS | role) as client:
+        client.request("POST", "sys/tools/random")
+    monkeypatch.setenv("AWS_ROLE_ARN", role["AWS_ROLE_ARN"])
+    copied = VaultService(env=aws.env | role | {"AWS_PROFILE": ""})
+    monkeypatch.delenv("AWS_ROLE_ARN")
+    assert asyncio.run(copied.get_credentials(URI)) == "value"
+    assert [signer for signer, _ in aws.signers()] == ["ACME", "PROCESS"]
+
+
 def test_tenants_that_differ_only_in_aws_keys_share_no_client(aws: AwsServer, monkeypatch: pytest.MonkeyPatch) -> None:
     for name, value in aws.env.items():
         monkeypatch.setenv(name, value)

@@ -19,7 +19,18 @@ _MAX_FILE = 8192 + 2
 _AWS_KEY_PAIR = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY")
 # In botocore's order of precedence.
 _AWS_TOKENS = ("AWS_SECURITY_TOKEN", "AWS_SESSION_TOKEN")
-_AWS_NAMES = _AWS_KEY_PAIR + _AWS_TOKENS
+# These also select an identity, but the login reads them only from the process.
+_AWS_SOURCES = (
+    "AWS_DEFAULT_PROFILE",
+    "AWS_PROFILE",
+    "AWS_ROLE_ARN",
+    "AWS_WEB_IDENTITY_TOKEN_FILE",
+    "AWS_CONFIG_FILE",
+    "AWS_SHARED_CREDENTIALS_FILE",
+    "AWS_CONTAINER_CREDENTIALS_FULL_URI",
+    "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
+)
+_AWS_NAMES = _AWS_KEY_PAIR + _AWS_TOKENS + _AWS_SOURCES
 _QUOTED = re.compile(r"""[ \t]*("[^"]*"|'[^']*')[ \t]*""")
 
 
@@ -27,6 +38,7 @@ class Snapshot(dict[str, str]):
     """A copy of a mapping of variables. Its `repr` shows none of them."""
 
     is_aws_process: bool
+    own_aws_source: str | None
 
     def __init__(self, env: Mapping[str, str]) -> None:
         # A mapping may have more than it lists, for example if it ignores case.
@@ -41,6 +53,7 @@ class Snapshot(dict[str, str]):
             raise
         # Decided now, because its client may be created after the process has refreshed its keys, as in a forked worker.
         self.is_aws_process = _is_aws_process(env)
+        self.own_aws_source = _own_aws_source(env)
 
     def __repr__(self) -> str:
         return "Snapshot([redacted])"
@@ -85,6 +98,9 @@ def own_aws_keys(env: Mapping[str, str]) -> tuple[str, str, str] | None:
     A copy of the process's keys doesn't count, so that its client follows when the application refreshes them.
     """
     if _is_aws_process(env):
+        if name := _own_aws_source(env):
+            reason = "its value in env differs from os.environ, but without keys of its own, env logs in as the process"
+            raise setting_error(name, reason, "add that identity's AWS keys to env, or move the variable to os.environ")
         return None
     pair = _aws_key_pair(env)
     if not all(pair):
@@ -102,6 +118,14 @@ def _is_aws_process(env: Mapping[str, str]) -> bool:
         return env.is_aws_process
     pair = _aws_key_pair(env)
     return not any(pair) or pair == _aws_key_pair(os.environ)
+
+
+def _own_aws_source(env: Mapping[str, str]) -> str | None:
+    """Returns the first of `_AWS_SOURCES` that `env` sets to another value than the process."""
+    if isinstance(env, Snapshot):
+        return env.own_aws_source
+    named = (name for name in _AWS_SOURCES if plain_value(env, name))
+    return next((name for name in named if plain_value(env, name) != plain_value(os.environ, name)), None)
 
 
 def _aws_key_pair(env: Mapping[str, str]) -> list[str]:
