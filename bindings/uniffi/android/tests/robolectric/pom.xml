@@ -194,8 +194,9 @@
           </dependency>
         </dependencies>
         <configuration>
+          <!-- The library is unoptimised here, so a rotation with steps needs more than the default stack of 1 MiB. -->
           <argLine>
-            -XX:TieredStopAtLevel=1 -XX:+UseSerialGC --enable-native-access=ALL-UNNAMED
+            -Xss2m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC --enable-native-access=ALL-UNNAMED
             --add-opens=java.base/java.io=ALL-UNNAMED --add-opens=java.base/java.lang=ALL-UNNAMED
             --add-opens=java.base/java.net=ALL-UNNAMED --add-opens=java.base/jdk.internal.access=ALL-UNNAMED
           </argLine>
