@@ -12,7 +12,7 @@ import time
 import uuid
 from base64 import b64decode, urlsafe_b64encode
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -25,6 +25,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from test_asgi import call as call_api
 
 from baokit import AsyncClient, BaokitError, Client
+from baokit._environment import Snapshot
 from baokit.asgi import SecretsApi
 from baokit.crudservice import VaultService, set_shared_client
 
@@ -339,6 +340,9 @@ def test_half_a_key_pair_in_env_fails_only_an_aws_login(aws: AwsServer, name: st
         "AWS_SHARED_CREDENTIALS_FILE",
         "AWS_CONTAINER_CREDENTIALS_FULL_URI",
         "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
+        "AWS_CONTAINER_AUTHORIZATION_TOKEN",
+        "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE",
+        "AWS_EC2_METADATA_SERVICE_ENDPOINT",
     ],
 )
 @pytest.mark.parametrize("keys", [{}, PROCESS_KEYS], ids=["no keys", "copied keys"])
@@ -353,6 +357,37 @@ def test_env_that_names_another_aws_identity_never_logs_in_as_the_process(
         with pytest.raises(BaokitError, match=f"INVALID_SETTING: {name}: "):
             call(env)
     assert [signer for signer, _ in aws.signers()] == ["PROCESS"]
+
+
+@pytest.mark.parametrize(
+    ("process", "own", "is_accepted"),
+    [
+        ({}, {"AWS_PROFILE": "default"}, True),
+        ({"AWS_PROFILE": "dev"}, {"AWS_DEFAULT_PROFILE": "dev"}, True),
+        ({}, {"AWS_CONFIG_FILE": "~/.aws/config"}, True),
+        ({}, {"AWS_SHARED_CREDENTIALS_FILE": "~/.aws/credentials"}, True),
+        ({"AWS_CONFIG_FILE": "aws.ini"}, {"AWS_CONFIG_FILE": "./aws.ini"}, True),
+        ({"AWS_PROFILE": "dev"}, {"AWS_PROFILE": "default"}, False),
+        ({"AWS_DEFAULT_PROFILE": "dev"}, {"AWS_DEFAULT_PROFILE": "dev", "AWS_PROFILE": "acme"}, False),
+        ({"AWS_CONFIG_FILE": "aws.ini"}, {"AWS_CONFIG_FILE": "~/.aws/config"}, False),
+        ({}, {"\ufeffAWS_PROFILE": "acme"}, False),
+    ],
+)
+def test_aws_source_in_env_is_compared_with_the_one_that_the_process_uses(
+    aws: AwsServer, monkeypatch: pytest.MonkeyPatch, process: dict[str, str], own: dict[str, str], *, is_accepted: bool
+) -> None:
+    for name, value in process.items():
+        monkeypatch.setenv(name, value)
+    for env in (aws.env | own, Snapshot(aws.env | own)):
+        with nullcontext() if is_accepted else pytest.raises(BaokitError, match="INVALID_SETTING: AWS_"):
+            assert AsyncClient.describe_settings(env)["credential"] == "aws"
+
+
+def test_aws_source_that_the_process_gains_later_is_accepted(aws: AwsServer, monkeypatch: pytest.MonkeyPatch) -> None:
+    role = {"AWS_ROLE_ARN": "arn:aws:iam::123456789012:role/app"}
+    service = VaultService(env=aws.env | role)
+    monkeypatch.setenv("AWS_ROLE_ARN", role["AWS_ROLE_ARN"])
+    assert asyncio.run(service.get_credentials(URI)) == "value"
 
 
 def test_aws_role_in_env_is_accepted_if_it_changes_nothing(aws: AwsServer, monkeypatch: pytest.MonkeyPatch) -> None:

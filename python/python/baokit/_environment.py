@@ -19,17 +19,23 @@ _MAX_FILE = 8192 + 2
 _AWS_KEY_PAIR = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY")
 # In botocore's order of precedence.
 _AWS_TOKENS = ("AWS_SECURITY_TOKEN", "AWS_SESSION_TOKEN")
+_AWS_PROFILES = ("AWS_DEFAULT_PROFILE", "AWS_PROFILE")
+# With their defaults.
+_AWS_FILES = {"AWS_CONFIG_FILE": "~/.aws/config", "AWS_SHARED_CREDENTIALS_FILE": "~/.aws/credentials"}
 # These also select an identity, but the login reads them only from the process.
 _AWS_SOURCES = (
-    "AWS_DEFAULT_PROFILE",
-    "AWS_PROFILE",
+    *_AWS_PROFILES,
+    *_AWS_FILES,
     "AWS_ROLE_ARN",
     "AWS_WEB_IDENTITY_TOKEN_FILE",
-    "AWS_CONFIG_FILE",
-    "AWS_SHARED_CREDENTIALS_FILE",
     "AWS_CONTAINER_CREDENTIALS_FULL_URI",
     "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
+    "AWS_CONTAINER_AUTHORIZATION_TOKEN",
+    "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE",
+    "AWS_EC2_METADATA_SERVICE_ENDPOINT",
 )
+# As an env file may have them.
+_AWS_SOURCE_KEYS = frozenset(mark + name for name in _AWS_SOURCES for mark in ("", "\ufeff"))
 _AWS_NAMES = _AWS_KEY_PAIR + _AWS_TOKENS + _AWS_SOURCES
 _QUOTED = re.compile(r"""[ \t]*("[^"]*"|'[^']*')[ \t]*""")
 
@@ -38,7 +44,7 @@ class Snapshot(dict[str, str]):
     """A copy of a mapping of variables. Its `repr` shows none of them."""
 
     is_aws_process: bool
-    own_aws_source: str | None
+    has_own_aws_source: bool
 
     def __init__(self, env: Mapping[str, str]) -> None:
         # A mapping may have more than it lists, for example if it ignores case.
@@ -53,7 +59,7 @@ class Snapshot(dict[str, str]):
             raise
         # Decided now, because its client may be created after the process has refreshed its keys, as in a forked worker.
         self.is_aws_process = _is_aws_process(env)
-        self.own_aws_source = _own_aws_source(env)
+        self.has_own_aws_source = not self.keys().isdisjoint(_AWS_SOURCE_KEYS) and _own_aws_source(env) is not None
 
     def __repr__(self) -> str:
         return "Snapshot([redacted])"
@@ -100,7 +106,7 @@ def own_aws_keys(env: Mapping[str, str]) -> tuple[str, str, str] | None:
     if _is_aws_process(env):
         if name := _own_aws_source(env):
             reason = "its value in env differs from os.environ, but without keys of its own, env logs in as the process"
-            raise setting_error(name, reason, "add that identity's AWS keys to env, or move the variable to os.environ")
+            raise setting_error(name, reason, "add that identity's AWS keys to env, or remove the variable from env")
         return None
     pair = _aws_key_pair(env)
     if not all(pair):
@@ -121,11 +127,23 @@ def _is_aws_process(env: Mapping[str, str]) -> bool:
 
 
 def _own_aws_source(env: Mapping[str, str]) -> str | None:
-    """Returns the first of `_AWS_SOURCES` that `env` sets to another value than the process."""
-    if isinstance(env, Snapshot):
-        return env.own_aws_source
-    named = (name for name in _AWS_SOURCES if plain_value(env, name))
-    return next((name for name in named if plain_value(env, name) != plain_value(os.environ, name)), None)
+    """Returns the first of `_AWS_SOURCES` with which `env` names another source than the process."""
+    if isinstance(env, Snapshot) and not env.has_own_aws_source:
+        return None
+    values = ((name, plain_value(env, name)) for name in _AWS_SOURCES)
+    return next((name for name, value in values if value and not _is_aws_source_of_process(name, value)), None)
+
+
+def _is_aws_source_of_process(name: str, value: str) -> bool:
+    if value == plain_value(os.environ, name):
+        return True
+    if name in _AWS_PROFILES:
+        return value == next(filter(None, map(os.environ.get, _AWS_PROFILES)), "default")
+    if name in _AWS_FILES:
+        # `Path.expanduser` raises if it finds no home directory.
+        own, process = (Path(os.path.expanduser(path)).absolute() for path in (value, os.environ.get(name, _AWS_FILES[name])))
+        return own == process
+    return False
 
 
 def _aws_key_pair(env: Mapping[str, str]) -> list[str]:
