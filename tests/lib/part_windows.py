@@ -31,6 +31,12 @@ PACKAGES = BUILD / "packages"
 PREFIX = BUILD / "wine"
 MAVEN_BUILD = jvm.BUILD / TARGET
 PORTABLE_TESTS = [f"tests/test_{name}.py" for name in ("arguments", "cache", "calls", "errors", "operations")]
+# They test lazy imports, which the Python in conda.txt doesn't have.
+LAZY_IMPORT_TESTS = [
+    "tests/test_arguments.py::test_logging_is_not_imported_by_a_call_and_works_if_imported_later",
+    "tests/test_calls.py::test_import_loads_only_the_modules_that_every_application_needs",
+    "tests/test_calls.py::test_import_works_without_lazy_imports",
+]
 START_LIMIT = 120
 WINE = {
     "WINEPREFIX": str(PREFIX),
@@ -64,6 +70,7 @@ def windows(part: Part) -> None:
         part.pytest("tests/platforms/windows", [*command, "."], cwd=TESTS, env=env, timeout=900)
         # Their real servers would need a launcher for Windows.
         on_dev_server = ["-k", "not 2.7.2 and not 2.6.2", *PORTABLE_TESTS]
+        on_dev_server += [f"--deselect={test}" for test in LAZY_IMPORT_TESTS]
         part.pytest("python/tests", [*command, *on_dev_server], cwd=ROOT / "python", env=env, timeout=900)
 
 
